@@ -109,7 +109,8 @@ export function findTool(name, version = DEFAULT_VERSION) {
 
 /**
  * Returns the reason why tests that need a tool cannot run; undefined when it is available. A program of etcd may be
- * followed by a version: `etcdctl 3.4`. One tool gives one text, by which the test command adds up what was skipped.
+ * followed by a version: `etcdctl 3.4`, `etcd 3.5.16`. One tool gives one text, by which the test command adds up what
+ * was skipped.
  */
 export function missingTool(need) {
   if (COMPOSITE[need] !== undefined) return COMPOSITE[need]()
@@ -128,7 +129,8 @@ const works = (program, args, options) =>
 function isVersion(path, name, version) {
   const env = { ...process.env, ETCDCTL_API: '3' }
   const { stdout } = spawnSync(path, [ETCD_PROGRAMS[name]], { encoding: 'utf8', timeout: 20_000, env })
-  return stdout?.includes(` ${version}.`) ?? false
+  const found = /\d+\.\d+\.\d+/.exec(stdout ?? '')?.[0]
+  return `${found}.`.startsWith(`${version}.`)
 }
 
 function postgresDirectories() {

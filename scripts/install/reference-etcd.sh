@@ -1,22 +1,24 @@
 #!/usr/bin/env bash
 # Installs real etcd, etcdctl and etcdutl (from 3.5 on) into .reference/VERSION/.
-#   scripts/install/reference-etcd.sh [3.4|3.5|3.6|3.7]...      default: all
+#   scripts/install/reference-etcd.sh [3.4|3.5.16|3.5|3.6|3.7]...      default: all
 # 3.4 and 3.5 are Debian's packages, fetched from other suites without changing the machine's apt configuration.
+# 3.5.16, that of Debian 13, lacks later repairs that matter to a migration (docs/operating/migration.md).
 # 3.6 and 3.7 are built by Go from its module proxy, and replace an older patch release.
 # On failure it prints the reason and exits with 1; suites that compare with etcd are then skipped.
 set -euo pipefail
 scripts=$(cd "$(dirname "$0")" && pwd)
 root=$scripts/../../.reference
 . "$scripts/debian.sh"
-declare -A suite_of=([3.5]=sid [3.4]=bookworm)
+declare -A suite_of=([3.5]=sid [3.5.16]=trixie [3.4]=bookworm)
 declare -A module_of=([3.6]=v3.6.18 [3.7]=v3.7.5)
+
+version_of() { "$1/etcd" --version | sed -n 's/^etcd Version: //p'; }
 
 # Succeeds if the directory has the programs, and not of a release before the module's, where one is given.
 is_current() {
-  local dir=$1 wanted=${2#v} found
+  local dir=$1 wanted=${2#v}
   [ -x "$dir/etcd" ] && [ -x "$dir/etcdctl" ] || return 1
-  found=$("$dir/etcd" --version | sed -n 's/^etcd Version: //p')
-  printf '%s\n' "$wanted" "$found" | sort --check=quiet --version-sort
+  printf '%s\n' "$wanted" "$(version_of "$dir")" | sort --check=quiet --version-sort
 }
 
 fetch() {
@@ -27,6 +29,11 @@ fetch() {
   debian_apt "$work" "$suite" || { echo "reference-etcd: cannot fetch the package lists" >&2; return 1; }
   (cd "$work" && "${apt[@]}" download etcd-server etcd-client)
   for deb in "$work"/*.deb; do dpkg -x "$deb" "$work/root"; done
+  # Tests of one patch release expect its faults, so another one must not take its name.
+  if [[ $version = *.*.* ]] && [ "$(version_of "$work/root/usr/bin")" != "$version" ]; then
+    echo "reference-etcd: Debian's $suite no longer has etcd $version" >&2
+    return 1
+  fi
   mkdir -p "$dir"
   for binary in etcd etcdctl etcdutl; do
     if [ -f "$work/root/usr/bin/$binary" ]; then install -m 755 "$work/root/usr/bin/$binary" "$dir/$binary"; fi
@@ -56,7 +63,7 @@ build() {
   "$dir/etcd" --version | sed -n 1p
 }
 
-[ $# -gt 0 ] || set -- 3.5 3.4 3.6 3.7
+[ $# -gt 0 ] || set -- 3.5 3.5.16 3.4 3.6 3.7
 if [ $# -eq 1 ]; then fetch "$1"; exit; fi
 # Each version has a process of its own, so that a failure stops no other.
 status=0

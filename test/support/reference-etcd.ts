@@ -7,7 +7,7 @@ import { Server } from './server.js'
 
 const run = promisify(execFile)
 
-export type ReferenceVersion = '3.4' | '3.5' | '3.6' | '3.7'
+export type ReferenceVersion = '3.4' | '3.5.16' | '3.5' | '3.6' | '3.7'
 
 /** Reason for skipping tests with this version; false when they can run. */
 export const missingReference = (version: ReferenceVersion): string | false =>

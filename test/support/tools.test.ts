@@ -23,6 +23,8 @@ process.env['PATH'] = `${directory}:${process.env['PATH']}`
 t.test('etcdctl on PATH is used only for its own version, which is 3.4 in Debian', { skip: lacks.shell }, async (t) => {
   t.equal(findTool('etcdctl', '3.4'), fakeEtcdctl)
   t.equal(findTool('etcdctl', '3.5'), undefined)
+  t.equal(findTool('etcdctl', '3.4.23'), fakeEtcdctl)
+  t.equal(findTool('etcdctl', '3.4.2'), undefined)
   t.equal(missingTool('etcdctl 3.4'), undefined)
   t.equal(missingTool('etcdctl'), 'etcdctl 3.7 is missing (scripts/install/reference-etcd.sh gets it)')
 })

@@ -200,7 +200,7 @@ async function stopAndImport(
   t.same(returned, sent, 'back in etcd 3.5')
 }
 
-for (const version of ['3.4', '3.5', '3.7'] as const) {
+for (const version of ['3.4', '3.5.16', '3.7'] as const) {
   t.test(`imports etcd ${version}`, { skip: missingReference(version) }, async (t) => {
     const workbench = new Workbench(t)
     const etcd = await workbench.start('reference', { version, flags: ETCD_FLAGS })
