@@ -218,7 +218,7 @@ export const RAW = [
 export const DEEPER = ['etcdserverpb.InternalRaftRequest', 'raftpb.Message']
 
 /** Records of members, whose strings may be any bytes: those of etcd before 3.7 do not check them. */
-export const ANY_TEXT = ['etcdserverpb.InternalRaftRequest', 'authpb.User']
+export const ANY_TEXT = ['etcdserverpb.InternalRaftRequest', 'etcdserverpb.Request', 'authpb.User']
 
 /** Names of nested types that are ambiguous without their parent. */
 export const TYPE_NAMES = { 'authpb.Permission.Type': 'PermissionType', 'snappb.snapshot': 'Snapshot' }

@@ -1,9 +1,10 @@
 // Logs of etcd 3.4 and 3.5, which contain v2 requests beside v3 ones (etcd 3.5's server/etcdserver/apply_v2.go).
 import t from 'tap'
 import type { MemberId } from '../../base/index.js'
+import { seededRandom } from '#support/base.js'
 import { MemoryBackend } from '#support/core/mvcc.js'
 import { quickClock } from '#support/env.js'
-import { encodeMemberJson, etcdserverpb, raftpb } from '../../proto/index.js'
+import { decodeLosslessText, encodeMemberJson, etcdserverpb, raftpb } from '../../proto/index.js'
 import { TestMachine, request } from '#support/core/apply.js'
 import { matches } from '#support/match.js'
 
@@ -72,6 +73,19 @@ t.test('other v2 requests only advance the applied index', async (t) => {
   t.same(after, [before[0], before[1], (before[2] as number) + ignored.length])
   t.equal(machine.membership.clusterVersion, undefined)
   t.equal(machine.results.size, 1, 'nobody is told')
+})
+
+t.test('v2 keys and values may be any bytes', async (t) => {
+  const machine = await withMember()
+  const random = seededRandom()
+  const text = (): string => decodeLosslessText(Uint8Array.from({ length: 8 }, () => random.below(256)))
+  const before = machine.machine.applied.index
+  for (let i = 0; i < 200; i++) {
+    const method = random.pick(['PUT', 'POST', 'DELETE', 'QGET'])
+    const fields = { id: 1n, method, path: `/1/${text()}`, val: text(), prevValue: text() }
+    machine.applyBytes(etcdserverpb.RequestCodec.encode(Object.assign(new etcdserverpb.Request(), fields)))
+  }
+  t.same([machine.machine.applied.index, machine.store.revision], [before + 200, 1])
 })
 
 t.test('does not take a v3 request that begins with its id for a v2 one', async (t) => {

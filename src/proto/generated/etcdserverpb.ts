@@ -259,7 +259,7 @@ export function writeRequest(w: Writer, m: Request): void {
 export const RequestCodec: WireCodec<Request> = {
   decode(bytes, start = 0, end = bytes.length) {
     const message = new Request()
-    readRequest(new Reader(bytes, start, end, DEPTH_MAX), end, message)
+    readRequest(new Reader(bytes, start, end, DEPTH_MAX, true), end, message)
     return message
   },
   encode(message) {
