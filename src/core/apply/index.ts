@@ -1,7 +1,7 @@
 export { confStateJson, confStateOf } from './conf-state.js'
 export { NO_TOKENS } from './auth-requests.js'
 export { AlarmSet } from './alarms.js'
-export { type ConfigDecision } from './config-changes.js'
+export { type ConfigDecision, decideConfigChange } from './config-changes.js'
 export { Membership, NEWEST_ETCD_MINOR, sharesUrl } from './membership.js'
 export { replayMembership } from './membership-log.js'
 export { type AppliedPoint, CONSISTENT_INDEX, RowBuffer, collectBatch, readAppliedPoint } from './applied-point.js'

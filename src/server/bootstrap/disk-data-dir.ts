@@ -125,7 +125,10 @@ export class DiskDataDir implements DataDir {
   }
 
   readonly receiveDatabase = (): Promise<IncomingDatabaseFile> =>
-    ReceivedDatabase.begin(this.fs, this.#config.snapDir, this.#config.flags['max-learners'])
+    ReceivedDatabase.begin(this.fs, this.#config.snapDir, {
+      learnersMax: this.#config.flags['max-learners'],
+      logger: this.#env.logger,
+    })
 
   async prepare(): Promise<void> {
     await this.space.open()

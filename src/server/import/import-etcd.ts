@@ -141,7 +141,7 @@ async function build(
   return withSource(fs, source, async (file) => {
     const database = await EtcdDatabase.open(file)
     const applied = pointIn(log, (await database.meta()).consistentIndex ?? NO_INDEX, source)
-    const membership = await membershipAt(applied.index, log, database, parts.learnersMax)
+    const membership = await membershipAt(applied.index, log, database, parts)
     if (membership === undefined) {
       throw new ImportRefused(`neither ${source} nor the log says which members the cluster has`)
     }

@@ -7,30 +7,30 @@ import type { BackendView, FileHandle, FileSystem, LogConfState } from '../../en
 import { type IncomingDatabaseFile, SnapshotUnusable } from '../../member/index.js'
 import type { raftpb } from '../../proto/index.js'
 import { ARRIVING_DATABASE, EtcdDatabase, MalformedRecord, fileSource } from '../../storage/index.js'
-import { membershipAt } from './etcd-membership.js'
+import { type MembershipOptions, membershipAt } from './etcd-membership.js'
 import { storeRows } from './store-rows.js'
 
 export class ReceivedDatabase implements IncomingDatabaseFile {
   readonly #fs: FileSystem
   readonly #path: string
   readonly #file: FileHandle
-  readonly #learnersMax: number
+  readonly #options: MembershipOptions
   readonly #writer: BatchedWriter
   #closed: Promise<void> | undefined
 
-  private constructor(fs: FileSystem, path: string, file: FileHandle, learnersMax: number) {
+  private constructor(fs: FileSystem, path: string, file: FileHandle, options: MembershipOptions) {
     this.#fs = fs
     this.#path = path
     this.#file = file
     this.#writer = new BatchedWriter(file)
-    this.#learnersMax = learnersMax
+    this.#options = options
   }
 
-  static async begin(fs: FileSystem, snapDir: string, learnersMax: number): Promise<ReceivedDatabase> {
+  static async begin(fs: FileSystem, snapDir: string, options: MembershipOptions): Promise<ReceivedDatabase> {
     const path = `${snapDir}/${ARRIVING_DATABASE}`
     await fs.makeDirectory(snapDir)
     await fs.remove(path)
-    return new ReceivedDatabase(fs, path, await fs.open(path, 'create'), learnersMax)
+    return new ReceivedDatabase(fs, path, await fs.open(path, 'create'), options)
   }
 
   add(chunk: Uint8Array): Promise<void> {
@@ -69,7 +69,7 @@ export class ReceivedDatabase implements IncomingDatabaseFile {
     let membership: Membership | undefined
     try {
       const log = { snapshot: { index, term, confState, data }, entries: [] }
-      membership = await membershipAt(index, log, database, this.#learnersMax)
+      membership = await membershipAt(index, log, database, this.#options)
     } catch (error) {
       if (error instanceof MalformedRecord) throw new SnapshotUnusable(error.message, { cause: error })
       throw error

@@ -94,7 +94,9 @@ class Machine {
     if (!Buffer.concat(values).equals(Buffer.concat(expected))) throw new Error('data was lost')
     await this.#append(wal, 2)
     await store.write(ROWS)
-    await (await ReceivedDatabase.begin(fs, snapDir, 1)).add(Buffer.alloc(40_000, SECRET))
+    await (
+      await ReceivedDatabase.begin(fs, snapDir, { learnersMax: 1, logger: silentLogger })
+    ).add(Buffer.alloc(40_000, SECRET))
     await wal.close()
     await store.close()
   }

@@ -2,6 +2,7 @@
 import t from 'tap'
 import { EMPTY_BYTES, type MemberId, index, term } from '#src/base/index.js'
 import { seededRandom } from '#support/base.js'
+import { Store } from '#src/core/mvcc/index.js'
 import { type Bucket, type LogEntry, silentLogger } from '#src/env/index.js'
 import { appliedRows } from '#support/member/snapshot.js'
 import { appliedIndexOf, openNewestStore } from '#src/member/snapshot/stores.js'
@@ -19,7 +20,7 @@ import { rejects } from '#support/match.js'
 import { clusterVersionRequest } from '#src/member/requests.js'
 import { openVersionMark } from '#src/server/import/index.js'
 import { etcdserverpb, mvccpb } from '#src/proto/index.js'
-import { encodeMemberRow, encodeRevisionKey, encodeV2Store, openWal } from '#src/storage/index.js'
+import { encodeMemberRow, encodeMetaRows, encodeRevisionKey, encodeV2Store, openWal } from '#src/storage/index.js'
 import { SimFileSystem } from '../../support/sim-file-system.js'
 import { runDiskSteps } from '../../support/disk-steps.js'
 import { SimDirectories } from '../../support/sim-directories.js'
@@ -87,6 +88,16 @@ t.test('each part of the revisions counts as progress', async (t) => {
   const { start, progress } = await world(rows, log())
   await start()
   t.equal(progress.count, 1)
+})
+
+t.test('the revision does not go back if etcd crashed while it compacted its last one, a deletion', async (t) => {
+  const meta = encodeMetaRows({ consistentIndex: index(5), term: term(1), scheduledCompactRevision: 3 })
+  const { directories, start } = await world({ meta }, log())
+  await start()
+  const { backend } = await openNewestStore({ directories, logger: silentLogger })
+  const store = await Store.open(backend, { clock: quickClock(), logger: silentLogger, onFailure: t.threw })
+  t.equal(store.revision, 3)
+  await store.close()
 })
 
 t.test('a downgrade continues', async (t) => {

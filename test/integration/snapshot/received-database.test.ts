@@ -14,12 +14,13 @@ import { ReceivedDatabase } from '#src/server/import/index.js'
 import { MemoryBackend } from '#support/core/mvcc.js'
 import { rejects } from '#support/match.js'
 import { raftpb } from '#src/proto/index.js'
-import { EtcdDatabase, encodeV2Store, memorySource } from '#src/storage/index.js'
+import { EtcdDatabase, decodeV2Store, encodeV2Store, memorySource } from '#src/storage/index.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { SimFileSystem } from '../../support/sim-file-system.js'
 
 const CLUSTER = 5n as ClusterId
 const SNAP = '/data/member/snap'
+const OPTIONS = { learnersMax: 1, logger: silentLogger }
 
 /** Omits the unused space at the end of etcd's file, which etcd does not send. */
 const databaseOf = async (version: string): Promise<Buffer> => {
@@ -53,7 +54,7 @@ const world = (files?: (fs: FileSystem) => FileSystem) => {
     clusterId: CLUSTER,
     installation: new SnapshotInstallation(),
     freeSlot: async () => 'store.next',
-    receiveDatabase: () => ReceivedDatabase.begin(files?.(disk) ?? disk, SNAP, 1),
+    receiveDatabase: () => ReceivedDatabase.begin(files?.(disk) ?? disk, SNAP, OPTIONS),
     driver: {
       node: {
         get committed() {
@@ -127,7 +128,7 @@ t.test('small pieces are written together', async (t) => {
     file.write = (bytes, position) => (writes++, write(bytes, position))
     return file
   }
-  const received = await ReceivedDatabase.begin(disk, SNAP, 1)
+  const received = await ReceivedDatabase.begin(disk, SNAP, OPTIONS)
   for (let i = 0; i < 256; i++) await received.add(new Uint8Array(16 * 1024))
   await received.remove()
   t.equal(writes, 4)
@@ -143,6 +144,23 @@ t.test('the membership comes from the data of the snapshot, since 3.5 has lost c
     for (const { value } of slice) t.match(Buffer.from(value).toString(), /"peerURLs":\["http:\/\/moved"\]/)
   }
 })
+
+t.test(
+  "Raft's configuration decides who is a learner, since older etcd clears that in an updated record",
+  async (t) => {
+    const bytes = await databaseOf('3.5')
+    const { receiver, receive } = world()
+    const message = await messageFor(bytes)
+    const snapshot = message.snapshot!
+    const { members, ...rest } = decodeV2Store(snapshot.data)
+    const updated = { id: 99n as MemberId, peerUrls: ['http://moved'], isLearner: false, name: '', clientUrls: [] }
+    snapshot.data = encodeV2Store({ ...rest, members: [...members, updated] })
+    snapshot.metadata!.confState!.learners.push(updated.id)
+    await receive(message, bytes)
+    const { backend } = await receiver.take(snapshot.metadata!)
+    t.match(Buffer.from(backend.get('members', Buffer.from('63'))!).toString(), /"isLearner":true/)
+  },
+)
 
 t.test('refuses a database that does not match the message, and leaves no file', async (t) => {
   const bytes = await databaseOf('3.5')
