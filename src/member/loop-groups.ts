@@ -372,6 +372,7 @@ export function buildCluster(
   const { memberId: self, clusterId } = started
   return new Cluster(options, {
     membership,
+    authStore: parts.authStore,
     backend,
     rows,
     store,

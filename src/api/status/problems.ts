@@ -32,6 +32,7 @@ export const PROBLEMS = {
   'limit-reached': ['A limit is reached', 'diagnose.md#set-limits'],
   'soft-limit-exceeded': ['A soft limit is exceeded', 'diagnose.md#set-limits'],
   'limits-file-invalid': ['The limits file is wrong', 'diagnose.md#set-limits'],
+  'older-etcd': ['An etcd member checks fewer permissions', 'migration.md#releases-of-etcd-that-need-care'],
   'backup-silent': ['The archiver has fallen silent', 'cluster.md#the-state-of-the-backup'],
   'backup-failing': ['The backup fails', 'backup.md#monitor-the-archiver'],
   'backup-behind': ['The backup lags', 'backup.md#monitor-the-archiver'],

@@ -33,7 +33,7 @@ import { ClusterVersion } from './cluster-version.js'
 import { ConfigProposals } from './config-proposals.js'
 import { CorruptionChecks, type CorruptionOptions } from './corruption-checks.js'
 import { Downgrades } from './downgrades.js'
-import { EtcdMembers } from './etcd-members.js'
+import { EtcdMembers, type EtcdMembersOptions } from './etcd-members.js'
 import { BlankLogTracker } from './blank-log-tracker.js'
 import { HeldVersion, type HeldVersionStorage } from './held-version.js'
 import { JoinRequestHandler } from './joins.js'
@@ -67,6 +67,7 @@ export interface ClusterParts {
   readonly self: MemberId
   readonly clusterId: ClusterId
   readonly membership: Membership
+  readonly authStore: EtcdMembersOptions['authStore']
   readonly backend: Pick<Backend, 'get'>
   readonly rows: Pick<RowBuffer, 'put'>
   readonly store: Pick<Store, 'hashKv' | 'compactionHashes' | 'revision'>
@@ -132,7 +133,13 @@ export class Cluster implements MemberClusterApi {
     const config = (this.#config = new ConfigProposals({ clock, ids, timeoutMs, leadership, driver, causes }))
     const releases = (this.#releases = new ReleaseSupport({ self, membership, network, requestTimeoutMs }))
     const queries = (this.#queries = new PeerQueries({ self, network, logger, requestTimeoutMs }))
-    const etcdMembers = (this.etcdMembers = new EtcdMembers({ membership, network, logger }))
+    const etcdMembers = (this.etcdMembers = new EtcdMembers({
+      membership,
+      authStore: parts.authStore,
+      network,
+      requestTimeoutMs,
+      logger,
+    }))
     const held = (this.#held = new HeldVersion({ membership, serverVersion, versionMark, logger }))
     const own = new AutoMemberChanges({
       driver,

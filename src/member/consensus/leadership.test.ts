@@ -96,7 +96,9 @@ const versions = (options: VersionsOptions = {}) => {
   const serverVersion = options.server ?? '3.7.1'
   const etcdMembers = new EtcdMembers({
     membership,
-    network: { isEtcd: (id) => state.etcd && id === 2n },
+    authStore: { enabled: false },
+    network: { isEtcd: (id) => state.etcd && id === 2n, query: () => Promise.reject(new Error('not asked')) },
+    requestTimeoutMs: 1000,
     logger: silentLogger,
   })
   const versionMark = { version: options.saved, save: async (version: string) => void (state.saved = version) }

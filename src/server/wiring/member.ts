@@ -12,7 +12,7 @@ import {
 } from '../../base/index.js'
 import { type PeerReceiver, exponentialBuckets } from '../../env/index.js'
 import { createPeerHandler } from '../../api/http/index.js'
-import type { MemberProblem } from '../../api/status/index.js'
+import { type MemberProblem, memberProblem } from '../../api/status/index.js'
 import {
   DataInconsistent,
   type LoginParts,
@@ -167,11 +167,13 @@ export class MemberWiring {
   /** The member's current problems. Unauthenticated callers can request them, so this runs no new checks. */
   get problems(): MemberProblem[] {
     const { dataDir, limits } = this.#context
+    const { warning } = this.member.cluster.etcdMembers
     return [
       ...(this.#missingFiles?.problems ?? []),
       ...lowDiskProblems(dataDir.space),
       ...this.#indexGuard.problems(),
       ...(limits?.problems ?? []),
+      ...(warning === undefined ? [] : [memberProblem('older-etcd', warning)]),
       ...this.backups.problems,
     ]
   }

@@ -35,6 +35,7 @@ import {
 import { type ChosenServers, chosenServers } from './common/local-server-target.js'
 import { CommandFailed, type Subcommand, exitWith, refuseArguments, runSubcommand } from './common/run.js'
 import { ConnectivityGraph, type MemberConnectivity } from './common/status-links.js'
+import { etcdQuestions, reasonsNotToMix } from './common/status-older-etcd.js'
 import { reasonsNotToReplace } from './common/status-replacing.js'
 import { type ClusterState, type MemberState, HEALTH_UNKNOWN_PREFIX, statusText } from './common/status-text.js'
 import { tlsAdvice } from './common/status-tls.js'
@@ -61,13 +62,15 @@ const command: Subcommand = {
   run: async (flags, args) => {
     refuseArguments('status', args)
     const isJson = wantsJson(flags)
-    const { state, linked } = await new Survey(flags, await connectionFromFlags(flags)).run()
+    const survey = new Survey(flags, await connectionFromFlags(flags))
+    const { state, linked } = await survey.run()
     const { stdout } = process
     const isPlain = !stdout.isTTY || Boolean(process.env['NO_COLOR']) || process.env['TERM'] === 'dumb'
     const terminal = { columns: stdout.isTTY ? stdout.columns : Infinity, colours: !isPlain, nowMs: Date.now() }
     stdout.write(isJson ? `${JSON.stringify(state)}\n` : statusText(state, terminal))
     const next = flags.text('before-replacing')
-    const obstacles = next === '' ? [] : reasonsNotToReplace(linked, next)
+    const obstacles =
+      next === '' ? [] : [...reasonsNotToReplace(linked, next), ...(await survey.reasonsNotToMix(state))]
     if (obstacles.length > 0) {
       const reasons = state.healthy ? obstacles : [state.problem, ...obstacles]
       throw new CommandFailed([`do not replace ${sanitizeForTerminal(next)} now:`, ...reasons].join('\n  '))
@@ -150,6 +153,10 @@ class Survey {
     const state = clusterOf(await this.#withUnlisted(known, members, given), probes, map)
     const problem = sharedIdIn(given)
     return { state: problem === undefined ? state : { ...state, healthy: false, problem }, linked }
+  }
+
+  reasonsNotToMix(state: ClusterState): Promise<string[]> {
+    return reasonsNotToMix(state, etcdQuestions(this.#servers.options, this.#timeoutMs))
   }
 
   /** Adds the given endpoints that match no member: servers that wait to bootstrap or join, or do not respond. */

@@ -7,19 +7,31 @@ import type { Workbench } from '../../support/workbench.js'
 
 const LONG = { timeoutMs: HANG_MS, intervalMs: 1000 }
 
-/** Repeats the check before the replacement of `member` until it has the expected result. */
-async function check(workbench: Workbench, member: ClusterMember, isExpected: (result: CommandResult) => boolean) {
-  const args = ['status', `--endpoints=${member.endpoint}`, `--before-replacing=${member.name}`]
+/** Repeats the check before the replacement of `member` until it has the expected result, and returns that. */
+async function check(
+  workbench: Workbench,
+  member: ClusterMember,
+  flags: readonly string[],
+  isExpected: (result: CommandResult) => boolean,
+): Promise<CommandResult> {
+  const args = ['status', `--endpoints=${member.endpoint}`, `--before-replacing=${member.name}`, ...flags]
   let last: CommandResult | undefined
-  const run = async () => isExpected((last = await frequentCommand(workbench, args)))
-  await waitFor(`the check of ${member.name}`, run, { ...LONG, detail: () => `\n${last?.stdout}${last?.stderr}` })
+  const run = async () => isExpected((last = await frequentCommand(workbench, args))) && last
+  return waitFor(`the check of ${member.name}`, run, { ...LONG, detail: () => `\n${last?.stdout}${last?.stderr}` })
 }
 
-export const checkPasses = (workbench: Workbench, member: ClusterMember): Promise<void> =>
-  check(workbench, member, ({ code }) => code === 0)
+export const checkPasses = (
+  workbench: Workbench,
+  member: ClusterMember,
+  flags: readonly string[] = [],
+): Promise<CommandResult> => check(workbench, member, flags, ({ code }) => code === 0)
 
-export const checkFails = (workbench: Workbench, member: ClusterMember, cause: RegExp): Promise<void> =>
-  check(workbench, member, ({ code, stderr }) => code === 1 && cause.test(stderr))
+export const checkFails = (
+  workbench: Workbench,
+  member: ClusterMember,
+  cause: RegExp,
+  flags: readonly string[] = [],
+): Promise<CommandResult> => check(workbench, member, flags, ({ code, stderr }) => code === 1 && cause.test(stderr))
 
 export async function replace(member: ClusterMember, extra: readonly string[] = []): Promise<void> {
   await member.terminate()

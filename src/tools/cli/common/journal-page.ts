@@ -40,6 +40,12 @@ export async function healthAt(
   return { isHealthy: health === 'true', reason: stringIn(reason) }
 }
 
+/** Returns the version of etcd that a server reports without a login; empty if it gives none. Never rejects. */
+export async function versionAt(endpoint: string, tls: ClientTls | undefined, timeoutMs: number): Promise<string> {
+  const response = await getAt(endpoint, '/version', tls, timeoutMs)
+  return stringIn(recordOf(jsonOf(response?.body ?? ''))['etcdserver'])
+}
+
 /** Returns the match index of each member, if the leader with this ID reports them at one of `urls`. Never rejects. */
 export async function fetchMatchIndexes(
   urls: readonly string[],
