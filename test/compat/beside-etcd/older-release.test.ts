@@ -3,7 +3,7 @@
 import t from 'tap'
 import { matches } from '#support/match.js'
 import { Traffic } from '../../integration/upgrade/traffic.js'
-import type { ClusterMember } from '../../support/cluster.js'
+import { type ClusterMember, SLOW_ELECTIONS } from '../../support/cluster.js'
 import { missingReference } from '../../support/reference-etcd.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
@@ -19,7 +19,12 @@ t.test(
   { skip: missingReference(version) },
   async (t) => {
     const workbench = new Workbench(t)
-    const cluster = await workbench.startCluster({ kind: 'reference', version, size: 3, flags: ['--bcrypt-cost=4'] })
+    const cluster = await workbench.startCluster({
+      kind: 'reference',
+      version,
+      size: 3,
+      flags: ['--bcrypt-cost=4', ...SLOW_ELECTIONS],
+    })
     const [one, two, three] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
     const { client } = one
     await cluster.lead(one)
