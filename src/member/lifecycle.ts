@@ -13,7 +13,7 @@ import { MEASURE_LAG_MS } from './inflight/replica-lag.js'
 import { LeaseKeeper } from './leases/lease-keeper.js'
 import type { MemberLoop } from './member-loop.js'
 import type { MemberOptions, MemberParts } from './member-parts.js'
-import { stopBesidePartner } from './witness/stop.js'
+import { stopBesidePartner } from './cluster/stop-beside-partner.js'
 
 const HOUSEKEEPING_MS = DISK_TICK_MS
 const PURGE_PERIOD_MS = 30_000

@@ -2,6 +2,7 @@
 
 import { memberId } from '#src/base/index.js'
 import type { MemberId } from '#src/base/index.js'
+import type { Message } from '#src/core/raft/pb.js'
 import { drawChange, drawChangeOfPair } from './changes.js'
 import { allOf } from './member.js'
 import type { SimMember } from './member.js'
@@ -25,7 +26,7 @@ export const faultsOf = (world: World): readonly WeightedEvent[] => {
     [options.ticks, () => faults.tick()],
     [1000 * options.diskSpeed, () => faults.finishWrite()],
     [150, () => faults.apply()],
-    [60, () => faults.withSome((member) => world.propose(member))],
+    [options.proposals, () => faults.withSome((member) => world.propose(member))],
     [60, () => faults.withSome((member) => world.read(member))],
     [options.crashes, () => faults.crash()],
     [options.crashes * 4, () => faults.restart()],
@@ -44,7 +45,8 @@ export const faultsOf = (world: World): readonly WeightedEvent[] => {
     [options.suspicions / 10, () => faults.resign()],
     [options.storedReads, () => faults.finishRead()],
     [options.storedReads > 0 ? 60 : 0, () => faults.evict()],
-    [options.storedReads > 0 ? options.spurts : 0, () => faults.spurt()],
+    [options.storedReads > 0 && !options.hasWitness ? options.spurts : 0, () => faults.spurt()],
+    [options.hasWitness ? options.spurts : 0, () => faults.calm()],
     [options.hasWitness ? 150 : 0, () => void world.witness.moveOne()],
     [options.hasWitness ? options.suspicions : 0, () => faults.suspectPartner()],
     [options.hasWitness ? options.crashes / 4 : 0, () => faults.announceStop()],
@@ -179,6 +181,35 @@ class Faults {
       if (random.chance(50)) this.finishRead()
       this.evict()
     }
+  }
+
+  /**
+   * Lets everything run for a few ticks, except that one member may be absent, and one may apply nothing. Random steps
+   * alone seldom finish the many stages between a change of voters and a free record.
+   */
+  calm(): void {
+    const world = this.#world
+    const { random, network } = world
+    const some = (): SimMember | undefined => (random.chance(40) ? random.pick(this.#members()) : undefined)
+    const [absent, lazy, isBusy] = [some(), some(), world.options.proposals > 0 && random.chance(50)]
+    const isPresent = (member?: SimMember): boolean =>
+      member !== undefined && member !== absent && world.isRunning(member)
+    const held: Message[] = []
+    for (let round = random.below(24); round > 0; round--) {
+      for (const member of this.#members()) {
+        if (isPresent(member) && round % 3 === 0) world.tick(member)
+        if (isPresent(member) && isBusy && member.node.role === 'leader' && round % 3 === 1) world.propose(member)
+        while (isPresent(member) && member.jobs.length > 0) world.finishJob(member)
+        while (isPresent(member) && member !== lazy && member.applyQueue.length > 0) world.apply(member)
+        if (isPresent(member) && member.catchUp?.reads[0] !== undefined) member.catchUp.finishRead()
+      }
+      for (let moves = 0; moves < 3; moves++) world.witness.moveOne()
+      for (const message of network.drain()) {
+        if (!network.isCut(message) && isPresent(world.members.get(message.to))) world.deliver(message)
+        else if (world.options.partitionsHold) held.push(message)
+      }
+    }
+    for (const message of held) network.send(message.from, message)
   }
 
   // --- Processes and disks ---

@@ -78,6 +78,8 @@ export interface SimOptions {
   readonly witnessTrouble: number
   /** Percent of the restarts that name another store for the witness, or none. */
   readonly flagChanges: number
+  /** Weight of proposals. Without any, a removed member can have the whole log. */
+  readonly proposals: number
 }
 
 /** Each kind of fault is enabled in about half of the seeds. */
@@ -132,6 +134,7 @@ export const drawOptions = (random: SeededRandom): SimOptions => {
     hasWitness: false,
     witnessTrouble: random.pick([0, 3, 15]),
     flagChanges: maybe(15),
+    proposals: 60,
   }
 }
 
@@ -149,7 +152,8 @@ export const drawPairOptions = (random: SeededRandom): Partial<SimOptions> => ({
   confChanges: random.pick([0, 2, 6]),
   transfers: random.pick([0, 1]),
   suspicions: random.pick([0, 1, 5]),
-  spurts: 0,
+  spurts: random.pick([0, 10, 30]),
+  proposals: random.pick([0, 60, 60]),
 })
 
 /**

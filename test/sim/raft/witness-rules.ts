@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { RawNode } from '#src/core/raft/index.js'
 import type { RaftConfig, RaftState } from '#src/core/raft/index.js'
-import type { Raft } from '#src/core/raft/raft.js'
+import { MessageType } from '#src/core/raft/pb.js'
 import type { Witness } from '#src/core/raft/witness.js'
 import type { SimOptions } from './options.js'
 import type { WorldHooks } from './world.js'
@@ -12,35 +12,85 @@ export interface Rule {
   /** Pairs of a text of the code and its replacement. */
   readonly edits: readonly (readonly [RegExp, string])[]
   /** Changes the node, for a part of the rule that lies outside the witness's file. */
-  readonly tamper?: (raft: Raft) => void
-  /** Options that make the failure likelier. */
-  readonly options?: Partial<SimOptions>
+  readonly tamper?: (node: RawNode) => void
+  /** Options that make the failure likely, and the first seed that shows it. */
+  readonly options: Partial<SimOptions>
+  readonly seed: number
 }
 
 const never = (condition: RegExp): Rule['edits'][number] => [condition, '(false)']
+const NO_FRESH_ENTRY: Rule['edits'] = [[/raft\.appendFirstOfTerm\(\);/, '']]
+
+const PAIR = { voters: 2, confChanges: 0, spurts: 30, proposals: 60 }
+const CHANGING = { spurts: 30, confChanges: 6, witnessTrouble: 0, partitions: 2, proposals: 60 }
+const CUT = { ...PAIR, partitions: 10, campaigns: 2, witnessTrouble: 0 }
+const ONE_LEADER = { ...PAIR, crashes: 0, campaigns: 0, transfers: 0, checkQuorum: false, preVote: true }
+const LATE_REQUESTS = { ...ONE_LEADER, suspicions: 5, witnessTrouble: 15, electionTicks: 3 }
+const IDLE_THIRD_MEMBER = {
+  ...{ voters: 3, learners: 0, confChanges: 3, spurts: 30, proposals: 0, witnessTrouble: 0, transfers: 0 },
+  ...{ partitions: 10, dropRate: 0.1, campaigns: 5, crashes: 4, flagChanges: 60, checkQuorum: false, preVote: true },
+}
 
 export const RULES: Readonly<Record<string, Rule>> = {
-  holder: { edits: [never(/\(record\.holder !== 'free' && record\.holder !== raft\.id\)/)] },
-  ticket: { edits: [never(/\(this\.#ticket\?\.partner !== this\.#partner \|\| this\.#ticket\.id !== record\.id\)/)] },
-  settled: { edits: [[/this\.#changedAt <= log\.applied && log\.pendingSnapshot === undefined/, 'true']] },
-  erase: { edits: [never(/\(endsPair\(decodeConfChange\(type, data\), this\.#raft\.id, ticket\.partner\)\)/)] },
-  'fresh-entry': { edits: [[/raft\.appendFirstOfTerm\(\);/, '']] },
-  'current-offer': { edits: [[/offer\.index >= this\.#changedAt/, 'true']] },
-  offer: { edits: [never(/\(!this\.#hasPartnerTicket\)/)] },
-  'caught-up': { edits: [[/Math\.min\(log\.stable, peers\.get\(this\.#partner\)\.match\) >= log\.committed/, 'true']] },
-  'later-term': { edits: [never(/\(record\.term > term\)/)] },
+  holder: { seed: 2, options: CUT, edits: [never(/\(record\.holder !== 'free' && record\.holder !== raft\.id\)/)] },
+  ticket: {
+    seed: 190,
+    options: CHANGING,
+    edits: [never(/\(this\.#ticket\?\.partner !== this\.#partner \|\| this\.#ticket\.id !== record\.id\)/)],
+  },
+  settled: {
+    seed: 12,
+    options: CHANGING,
+    edits: [[/this\.#changedAt <= log\.applied && log\.pendingSnapshot === undefined/, 'true']],
+  },
+  erase: {
+    seed: 12,
+    options: CHANGING,
+    edits: [never(/\(endsPair\(decodeConfChange\(type, data\), this\.#raft\.id, ticket\.partner\)\)/)],
+  },
+  'fresh-entry': { seed: 304, options: IDLE_THIRD_MEMBER, edits: NO_FRESH_ENTRY },
+  // The obvious rule against a removed member is not enough: a member can lose its ticket, and then vote for anybody.
+  'fresh-entry, even if a member with a ticket votes only for its partner': {
+    seed: 3547,
+    options: IDLE_THIRD_MEMBER,
+    edits: NO_FRESH_ENTRY,
+    tamper(node) {
+      const step = node.step.bind(node)
+      node.step = (message) => {
+        const { hasTicket = false, partner } = node.witnessStatus ?? {}
+        if (message.type !== MessageType.MsgVote || !hasTicket || message.from === partner) step(message)
+      }
+    },
+  },
+  'current-offer': { seed: 166, options: CHANGING, edits: [[/offer\.index >= this\.#changedAt/, 'true']] },
+  offer: {
+    seed: 20,
+    options: { ...PAIR, crashes: 3, flagChanges: 40, witnessTrouble: 0 },
+    edits: [never(/\(!this\.#hasPartnerTicket\)/)],
+  },
+  'caught-up': {
+    seed: 2,
+    options: CUT,
+    edits: [[/Math\.min\(log\.stable, peers\.get\(this\.#partner\)\.match\) >= log\.committed/, 'true']],
+  },
+  'later-term': { seed: 2, options: CUT, edits: [never(/\(record\.term > term\)/)] },
   'stop-first': {
+    seed: 19,
+    options: LATE_REQUESTS,
     edits: [
       [/if \(isAlone\)\s+return false;/, ''],
       [/if \(pending\.purpose === 'release'\)/, "if (pending.purpose === 'release' && !(raft.isAlone = false))"],
     ],
   },
-  'own-vote': { edits: [[/ && raft\.votes\.has\(raft\.id\)/, '']] },
+  'own-vote': { seed: 16, options: CUT, edits: [[/ && raft\.votes\.has\(raft\.id\)/, '']] },
   'one-term': {
+    seed: 27,
+    options: CUT,
     edits: [[/record\.term !== raft\.term \|\| /, '']],
-    tamper(raft) {
-      let wasAlone = false
+    tamper(node) {
+      const raft = node['raft']
       const [becomeFollower, becomeLeader] = [raft.becomeFollower.bind(raft), raft.becomeLeader.bind(raft)]
+      let wasAlone = false
       raft.becomeFollower = (...to) => {
         if (raft.role === 'leader') wasAlone = raft.isAlone
         becomeFollower(...to)
@@ -52,13 +102,19 @@ export const RULES: Readonly<Record<string, Rule>> = {
     },
   },
   'one-request': {
+    seed: 16,
+    options: LATE_REQUESTS,
     edits: [
       never(/\(pending\?\.request !== request\)/),
       [/const pending = this\.#pending;(?=\s+\/\/ Rule)/, 'const pending = request.pending;'],
       [/this\.#unsent = request;/, '$& request.pending = this.#pending;'],
     ],
   },
-  nonce: { edits: [[/const nonce = drawRecordNumber\(raft\.config\.random\)/, 'const nonce = 1']] },
+  nonce: {
+    seed: 31,
+    options: LATE_REQUESTS,
+    edits: [[/const nonce = drawRecordNumber\(raft\.config\.random\)/, 'const nonce = 1']],
+  },
 }
 
 /** Returns hooks for members whose witness lacks the rule. */
@@ -74,7 +130,7 @@ export async function without({ edits, tamper }: Rule): Promise<WorldHooks> {
   return {
     makeNode(config: RaftConfig, state: RaftState): RawNode {
       const node = new RawNode({ ...config, witness: undefined }, state)
-      tamper?.(node['raft'])
+      tamper?.(node)
       return Object.assign(node, {
         witness: config.witness && new changed.Witness(node['raft'], config.witness, state),
       })

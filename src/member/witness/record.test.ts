@@ -1,0 +1,71 @@
+import t from 'tap'
+import { seededRandom, seedsToRun } from '#support/base.js'
+import { clusterId, index, memberId, term } from '../../base/index.js'
+import { type WitnessRecord, drawRecordNumber } from '../../core/raft/index.js'
+import type { StoredObject, WitnessStore } from '../../env/index.js'
+import { decodeRecord, encodeRecord, honoursConditions } from './record.js'
+import { decodeTicket, encodeTicket } from './ticket.js'
+
+const ODD_VALUES = [null, -1, 0.5, 2 ** 53, '', 'FF', '0x1', 'f'.repeat(17), [], {}, true]
+
+t.test('records and tickets come back as written, and no damaged one throws', async (t) => {
+  for (const seed of seedsToRun(200)) {
+    const random = seededRandom(seed)
+    const [self, partner] = [memberId(random.uint64()), memberId(random.uint64())]
+    const [id, nonce, at] = [drawRecordNumber(random), drawRecordNumber(random), index(random.below(2 ** 32))]
+    const holder = random.pick(['free', 'new', self] as const)
+    const record: WitnessRecord = {
+      clusterId: clusterId(random.uint64()),
+      id,
+      term: term(seed),
+      holder,
+      index: at,
+      nonce,
+    }
+    const ticket = { id, partner, index: at }
+    const formats = [
+      [record, encodeRecord(record), decodeRecord],
+      [ticket, encodeTicket(self, ticket), (bytes: Uint8Array) => decodeTicket(self, bytes)],
+    ] as const
+    for (const [value, bytes, decode] of formats) {
+      const fields = JSON.parse(Buffer.from(bytes).toString()) as object
+      const odd = { ...fields, [random.pick(Object.keys(fields))]: random.pick(ODD_VALUES) }
+      const damaged = [
+        bytes.subarray(0, random.below(bytes.length - 2)),
+        random.bytes(20),
+        Buffer.from(JSON.stringify(odd)),
+      ]
+      t.strictSame(
+        [bytes, ...damaged].map((one) => decode(one)),
+        [value, undefined, undefined, undefined],
+        `seed ${seed}`,
+      )
+    }
+    if (decodeTicket(partner, encodeTicket(self, ticket)) !== undefined) t.fail("another member's ticket counts")
+  }
+})
+
+/** A store that heeds only some conditions, and like MinIO takes any ETag for a missing object. */
+function storeThat(heeds: { tag: boolean; absence: boolean }): WitnessStore {
+  let object: StoredObject | undefined
+  return {
+    url: 's3://b/p',
+    read: async () => object,
+    swap: async (_, tag, bytes) => {
+      if (object !== undefined && object.tag !== tag && (tag === undefined ? heeds.absence : heeds.tag)) return false
+      object = { bytes, tag: String(bytes) }
+      return true
+    },
+  }
+}
+
+t.test('a store must heed both kinds of condition, also at a second start', async (t) => {
+  const [random, { signal }] = [seededRandom(1), new AbortController()]
+  for (const tag of [true, false]) {
+    for (const absence of [true, false]) {
+      const store = storeThat({ tag, absence })
+      for (const start of [1, 2])
+        t.equal(await honoursConditions(store, 'probe', random, signal), tag && absence, `${tag} ${absence} ${start}`)
+    }
+  }
+})

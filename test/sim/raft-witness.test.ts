@@ -1,0 +1,32 @@
+// Pairs of voters with a witness keep Raft's invariants, become protected, and survive the loss of either voter.
+//
+// Runs: computing
+import t from 'tap'
+import { hasFixedSeeds, seedsToRun } from '#support/base.js'
+import { replayCommand, simulate } from './raft/simulate.js'
+
+const STEPS = 4000
+const OPTIONS = { hasWitness: true }
+
+const MUST_HAPPEN = [
+  ...['gone', 'stopping', 'silent', 'stalled', 'behind'].map((cause) => `claimed: ${cause}`),
+  ...['witness released', 'ticket erased', 'confChangeRefused alone', 'snapshotRestored'],
+  ...['writes torn in a crash', 'survived the loss of either voter'],
+]
+
+t.setTimeout(0)
+
+t.test('all invariants hold', async (t) => {
+  const happened = new Set<string>()
+  for (const seed of seedsToRun(400)) {
+    const { world, error } = simulate(seed, STEPS, { options: OPTIONS })
+    for (const name of world.counts.keys()) happened.add(name)
+    if (error !== undefined) t.fail(`${replayCommand(seed, STEPS, OPTIONS)}: ${error.stack}`)
+  }
+  t.ok(happened.has('healed'))
+  if (hasFixedSeeds())
+    t.same(
+      MUST_HAPPEN.filter((name) => !happened.has(name)),
+      [],
+    )
+})
