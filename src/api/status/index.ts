@@ -19,4 +19,5 @@ export {
   clusterProblems,
   parseProblemsAndBackup,
 } from './summary.js'
+export { type WitnessReport, isPairWithWitness, outlastsPartner, parseWitness, witnessTexts } from './witness.js'
 export { type Release, bytesText, durationText, versionText } from './words.js'

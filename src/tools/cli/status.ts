@@ -193,8 +193,9 @@ class Survey {
     if (eventHistory?.links === undefined) return probe
     const urls = endpoint === undefined ? probe.urls : [endpoint]
     const pages = await Promise.all(urls.map((url) => eventHistoryAt(url, options.tls, this.#timeoutMs)))
-    const { links = eventHistory.links } = pages.find((page) => page?.id === eventHistory.id) ?? {}
-    return { ...probe, eventHistory: { ...eventHistory, links } }
+    const { links = eventHistory.links, witness } = pages.find((page) => page?.id === eventHistory.id) ?? {}
+    // One of two voters may have claimed the witness meanwhile.
+    return { ...probe, eventHistory: { ...eventHistory, links, ...(witness && { witness }) } }
   }
 
   async #urlsOf(member: ListedMember, given: readonly Probe[]): Promise<readonly string[]> {
@@ -233,6 +234,7 @@ class Survey {
       name: state.name || state.id,
       peerUrls: member.peerUrls.map(sanitizeForTerminal),
       links,
+      witness: links && state.witness,
       isVoter: !member.isLearner,
       isLeader: state.role === 'leader',
       hasCaughtUp: standing.hasCaughtUp,
@@ -363,7 +365,16 @@ const eventHistoryOf = ({
   status,
 }: Probe): Pick<
   MemberState,
-  'program' | 'build' | 'steps' | 'waits' | 'certificates' | 'unreadableCrls' | 'leaderPriority' | 'problems' | 'backup'
+  | 'program'
+  | 'build'
+  | 'steps'
+  | 'waits'
+  | 'certificates'
+  | 'unreadableCrls'
+  | 'leaderPriority'
+  | 'problems'
+  | 'backup'
+  | 'witness'
 > => ({
   ...(eventHistory !== undefined && { program: 'quorate' }),
   ...(eventHistory?.build !== undefined && { build: eventHistory.build }),
@@ -374,6 +385,7 @@ const eventHistoryOf = ({
     eventHistory?.problems ??
     problemsFrom({ ...eventHistory, sizeBytes: status?.dbSize, quotaBytes: status?.dbSizeQuota }, Date.now()),
   ...(eventHistory?.backup !== undefined && { backup: eventHistory.backup }),
+  ...(eventHistory?.witness !== undefined && { witness: eventHistory.witness }),
   steps: eventHistory?.steps ?? [],
   waits: eventHistory?.waits ?? [],
 })

@@ -1,7 +1,7 @@
 // Reads a member's /quorate/journal: its automatic actions, what it waits for, the state of its links, and its build.
 // Also reads the other pages that need no login: /health and /metrics.
 
-import { type ProblemsAndBackup, parseProblemsAndBackup } from '../../../api/status/index.js'
+import { type ProblemsAndBackup, parseProblemsAndBackup, parseWitness } from '../../../api/status/index.js'
 import type { Build } from '../../../base/index.js'
 import type { ClientTls } from '../../../client/index.js'
 import type { CertificatesBody, EventHistoryBody, LinksBody } from '../../../server/index.js'
@@ -124,6 +124,7 @@ export const parseJournalResponse = (value: unknown): JournalResponse => {
       })),
     }),
     ...parseProblemsAndBackup(value, sanitizeForTerminal),
+    ...parseWitness(value, sanitizeForTerminal),
     ...(Array.isArray(peerUrls) && { peerUrls: stringsIn(peerUrls) }),
     ...(Array.isArray(members) && { members: listOf(members).map(memberOf) }),
     ...(typeof hasLeader === 'boolean' && { hasLeader }),

@@ -73,6 +73,48 @@ t.test('judges a stop by the links between the others', async (t) => {
   for (const [name, scene, expected] of cases) t.equal(verdictsOf(scene), expected, name)
 })
 
+t.test('one of two voters with a witness can be stopped only if the other would go on', async (t) => {
+  const says = (state: string) => ({ witness: { state, text: '' } })
+  const [safe, alone, unsafe] = [says('protected'), says('alone'), says('unprotected')]
+  const holds = 'no, it serves alone until b has caught up'
+  const cases: readonly (readonly [string, Omit<Scene, 'names'>, string, string])[] = [
+    ['protected', { changes: { a: safe, b: safe } }, 'yes', 'yes'],
+    ['b cannot claim', { changes: { a: safe, b: unsafe } }, 'no, the witness does not protect b', 'yes'],
+    ['b catches up', { changes: { a: alone, b: unsafe } }, holds, 'yes'],
+    ['b has not noticed the claim', { cut: ['ab'], changes: { a: alone, b: safe } }, holds, 'yes'],
+    ['b is down', { cut: ['ab'], changes: { a: alone, b: SILENT } }, holds, 'yes'],
+    [
+      'a is stale',
+      { cut: ['ab'], changes: { a: unsafe, b: SILENT } },
+      'no, b is down',
+      'no, the witness does not protect a',
+    ],
+    ['only a reaches b', { changes: { a: safe, b: SILENT } }, 'no, b gives no report on the witness', 'yes'],
+    ['b lags', { changes: { a: safe, b: { ...safe, hasCaughtUp: false } } }, 'no, b must catch up first', 'yes'],
+  ]
+  for (const [name, scene, ...expected] of cases) {
+    const members = membersOf({ names: 'ab', ...scene })
+    const verdicts = members.map((member) => new ConnectivityGraph(members).verdictOf(member))
+    t.same(
+      verdicts.map(({ canStop, canStopReason }) => [canStop, canStopReason].filter(Boolean).join(', ')),
+      expected,
+      name,
+    )
+  }
+  const resting = says('resting')
+  t.equal(verdictsOf({ names: 'abc', changes: { a: safe, b: safe, c: { ...resting, isVoter: false } } }), 'yes yes yes')
+  t.equal(verdictsOf({ names: 'abc', cut: ['bc'], changes: { a: resting, b: resting, c: resting } }), 'no yes yes')
+  t.same(reasonsNotToReplace(membersOf({ names: 'ab', changes: { a: safe, b: safe } }), 'a'), [])
+  matches(t, reasonsNotToReplace(membersOf({ names: 'ab', changes: { a: alone, b: unsafe } }), 'a'), [
+    /^the cluster depends on a: it serves alone/,
+  ])
+
+  const lostQuorum = (a: typeof safe) =>
+    new ConnectivityGraph(membersOf({ names: 'ab', cut: ['ab'], changes: { a, b: SILENT } })).lostQuorum
+  t.equal(lostQuorum(alone), undefined)
+  matches(t, lostQuorum(unsafe), { missing: ['b'] })
+})
+
 t.test('withholding reports never turns a no into a yes, or a yes into a no', async (t) => {
   const random = seededRandom()
   for (let round = 0; round < 300; round++) {
@@ -129,14 +171,18 @@ t.test('the links of an older release give the members', async (t) => {
 
 t.test('any response gives links without control characters', async (t) => {
   const random = seededRandom()
-  const keys = ['links', 'heldVersion', 'id', 'urls', 'works', 'dialError', 'detour']
+  const keys = ['links', 'heldVersion', 'id', 'urls', 'works', 'dialError', 'detour', 'state', 'text']
   const any = (depth: number): unknown => {
     const kind = random.below(depth === 0 ? 4 : 8)
     if (kind < 4) return [null, true, 7, 'x\u001b[2J'][kind]
     if (kind < 6) return [any(depth - 1), any(depth - 1)]
     return Object.fromEntries(keys.map((key) => [key, any(depth - 1)]))
   }
-  const pages = Array.from({ length: 60 }, () => parseJournalResponse({ links: [any(2), any(2)], heldVersion: any(1) }))
+  const pages = Array.from({ length: 60 }, () =>
+    parseJournalResponse({ links: [any(2), any(2)], heldVersion: any(1), witness: any(1) }),
+  )
+  t.ok(pages.every(({ witness }) => witness === undefined || typeof witness.text === 'string'))
+  pages.push(parseJournalResponse({ witness: { state: 'x\u001b[2J', text: 'x\u001b[2J' } }))
   t.notMatch(JSON.stringify(pages), '\\u001b')
   t.ok(pages.every(({ links = [] }) => links.every(({ urls }) => urls.every((url) => typeof url === 'string'))))
 })

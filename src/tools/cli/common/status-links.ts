@@ -3,6 +3,7 @@
 // One report describes a link in both directions. etcd members and older releases report nothing, so a link between two
 // of them is known only if one is the leader and the other has just served a linearizable read.
 
+import { type WitnessReport, isPairWithWitness, outlastsPartner } from '../../../api/status/index.js'
 import type { ReportedLink } from './journal-page.js'
 
 export interface MemberConnectivity {
@@ -20,6 +21,7 @@ export interface MemberConnectivity {
   readonly links: readonly ReportedLink[] | undefined
   /** Whether a member without `links` has served a linearizable read. */
   readonly reachesLeader: boolean
+  readonly witness?: WitnessReport | undefined
 }
 
 /** One member cannot dial another at its listed URLs. */
@@ -35,7 +37,7 @@ export interface BrokenLink {
 }
 
 export interface CanStopResult {
-  /** Whether the other voters have a quorum without the member. */
+  /** Whether the other voters have a quorum without the member. With a witness, one of two is enough. */
   readonly canStop: 'yes' | 'no' | 'unknown'
   /** Reason for the verdict; empty for `yes`. */
   readonly canStopReason: string
@@ -82,9 +84,10 @@ export class ConnectivityGraph {
     return this.#pairs(running, 'unknown').map(([a, b]) => [a.name, b.name])
   }
 
-  /** Undefined while a quorum of the voters runs, or if no members are known. */
+  /** Undefined while a quorum of the voters runs, while one serves alone, or if no members are known. */
   get lostQuorum(): LostQuorum | undefined {
     const voters = this.#members.filter(({ isVoter }) => isVoter)
+    if (voters.some(({ witness }) => witness?.state === 'alone')) return undefined
     const needed = quorumOf(voters)
     const missing = voters.filter((voter) => !this.#isUp(voter)).map(({ name }) => name)
     if (missing.length === 0 || voters.length - missing.length >= needed) return undefined
@@ -94,6 +97,11 @@ export class ConnectivityGraph {
   verdictOf(member: MemberConnectivity): CanStopResult {
     if (!member.isVoter) return { canStop: 'yes', canStopReason: '' }
     const voters = this.#members.filter(({ isVoter }) => isVoter)
+    if (isPairWithWitness(voters)) {
+      const partner = voters.find((voter) => voter !== member)!
+      const canStopReason = this.#whyPartnerNeeds(member, partner)
+      return { canStop: canStopReason === '' ? 'yes' : 'no', canStopReason }
+    }
     const quorum = quorumOf(voters)
     const rest = voters.filter((voter) => voter !== member && this.#isUp(voter))
     if (rest.length < quorum) {
@@ -125,6 +133,17 @@ export class ConnectivityGraph {
       unseen.length > 0 ? `nobody reports the progress of ${namesOf(unseen)}` : '',
     ]
     return { canStop: 'unknown', canStopReason: reasons.filter((reason) => reason !== '').join('; ') }
+  }
+
+  /** Returns why one of two voters with a witness would not serve without `member`; empty if it would. */
+  #whyPartnerNeeds(member: MemberConnectivity, partner: MemberConnectivity): string {
+    const { name, witness, hasCaughtUp } = partner
+    // This comes first: a partner that has not noticed the claim yet still calls itself protected.
+    if (member.witness?.state === 'alone') return `it serves alone until ${name} has caught up`
+    if (!this.#isUp(partner)) return `${name} is down`
+    if (witness === undefined) return `${name} gives no report on the witness`
+    if (!outlastsPartner(partner)) return `the witness does not protect ${name}`
+    return hasCaughtUp === false ? `${name} must catch up first` : ''
   }
 
   #hasClique(among: readonly MemberConnectivity[], size: number): boolean {

@@ -138,3 +138,21 @@ t.test('warns of certificates that have less than 14 days left', async (t) => {
   )
   t.same(text.match(/m1: CN=a in \S+ expire./g), ['m1: CN=a in -1.crt expired', 'm1: CN=a in 13.crt expires'])
 })
+
+t.test('says in one line whether a pair is protected', async (t) => {
+  const says = (state: string, text = ''): Partial<MemberState> => ({ witness: { state, text } })
+  const lineOf = (...members: Partial<MemberState>[]): string | undefined => {
+    const state = { ...STATE, members: members.map((more, i) => member(`m${i + 1}`, more)) }
+    return /^Witness\n {2}(.*)\n\n/m.exec(statusText(state, { columns: Infinity, colours: false, nowMs: AT_MS }))?.[1]
+  }
+  const [safe, resting] = [says('protected'), says('resting')]
+  const good = 'the pair is protected: either member goes on if the other fails'
+  t.equal(lineOf({}, {}), undefined)
+  t.equal(lineOf(safe, safe), good)
+  t.equal(lineOf(safe, { ...safe, role: 'leader' }, { ...resting, role: 'learner' }), good)
+  t.equal(lineOf(safe, says('alone', 'x')), 'the pair is not protected: m2 serves alone')
+  t.equal(lineOf(safe, says('unprotected', 'y')), 'the pair is not protected. m2: y')
+  t.equal(lineOf(says('unprotected', 'x'), says('unprotected', 'y')), 'the pair is not protected. m1: x. m2: y')
+  t.equal(lineOf(safe, {}), 'the protection of the pair is unknown: m2 gives no report on the witness')
+  t.equal(lineOf(resting, resting, {}), 'the witness rests, because it is only for two voters')
+})

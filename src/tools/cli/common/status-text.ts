@@ -2,11 +2,13 @@
 
 import {
   type ProblemsAndBackup,
+  type WitnessReport,
   backupLines,
   bytesText,
   clusterProblems,
   durationText,
   versionText,
+  witnessTexts,
 } from '../../../api/status/index.js'
 import type { Build } from '../../../base/index.js'
 import type { CertificateExpiryInfo, CertificatesBody } from '../../../server/index.js'
@@ -43,6 +45,8 @@ export interface MemberState extends Partial<CanStopResult>, ProblemsAndBackup {
   /** Certificates and CAs in use. */
   readonly certificates?: readonly CertificateExpiryInfo[]
   readonly unreadableCrls?: CertificatesBody['unreadableCrls']
+  /** Whether the member would go on without its partner; left out without `--quorate-witness`. */
+  readonly witness?: WitnessReport
   readonly waits: readonly HistoryWait[]
   readonly steps: readonly HistoryStep[]
 }
@@ -83,7 +87,8 @@ export const statusText = (state: ClusterState, terminal: Terminal): string => {
   const verdict = state.problem.startsWith(HEALTH_UNKNOWN_PREFIX)
     ? paint(YELLOW, 'health unknown')
     : paint(RED, 'not healthy')
-  const problems = clusterProblems(members.map((member) => ({ ...member, name: titleOf(member) })))
+  const named = members.map((member) => ({ ...member, name: titleOf(member) }))
+  const problems = clusterProblems(named)
   const title = state.healthy ? paint(problems.length === 0 ? GREEN : YELLOW, 'healthy') : verdict
   const parts = [`Cluster${state.clusterId === '' ? '' : ` ${state.clusterId}`}: ${title}\n`]
   // The hint gets a separate line, because scripts match the text of the first one.
@@ -94,6 +99,8 @@ export const statusText = (state: ClusterState, terminal: Terminal): string => {
   }
   const lines = (texts: readonly string[]): string[] => texts.map((text) => wrapped(text, terminal.columns))
   const troubled = members.filter(({ problem }) => problem !== '')
+  const witness = witnessTexts(named.filter(({ role }) => role === 'leader' || role === 'voter'))
+  if (witness.length > 0) section('Witness', lines([witness.join('. ')]))
   section('Quorum', lines(quorumText(state)))
   section('Problems', [
     ...lines(troubled.map((member) => `${titleOf(member)}: ${member.problem}`)),
