@@ -190,6 +190,9 @@ class Departure {
       eventHistoryAt(own.endpoint, own.tls, timeoutMs),
       askVoters(),
     ])
+    // The cluster would refuse the removal, and handing over to an absent partner would only pause the writes.
+    if (page?.witness?.state === 'alone')
+      return { leader: id, behind: [`it serves alone until ${voters.map(nameOf).join()} has caught up`] }
     const follow = async (voter: etcdserverpb.Member): Promise<PolledMember> => {
       const isLinked = isReachedByPeers([page], voter)
       if (isLinked) voter.clientUrls = [...(await clientUrlsOf(voter, [own.endpoint], others.tls, timeoutMs))]
