@@ -1,8 +1,8 @@
 // The summary at the top of the page: whether the cluster is healthy, and otherwise what to do.
 
-import { backupLines } from '../status/index.js'
+import { backupLines, witnessTexts } from '../status/index.js'
 import { DomRows, element, elementById, setText } from './dom.js'
-import { type Problem, isDown, leaderOf, nameOf, problemsOf } from './problems.js'
+import { type Problem, isDown, leaderOf, nameOf, problemsOf, votersOf } from './problems.js'
 import type { PageModel } from './page-model.js'
 import { capitalized, clockText } from './words.js'
 
@@ -73,7 +73,10 @@ function summaryOf(picture: PageModel): string {
   const leader = leaderOf(picture)
   const leading = members.find(({ id }) => id === leader)
   const led = leading === undefined ? '' : ` ${nameOf(leading)} is the leader.`
-  return `${count} member${members.length === 1 ? '' : 's'} up.${led}${heldText(picture)}`
+  // The causes are in the list of problems.
+  const [witness] = witnessTexts(votersOf(picture))
+  const pair = witness === undefined ? '' : ` ${capitalized(witness)}.`
+  return `${count} member${members.length === 1 ? '' : 's'} up.${led}${pair}${heldText(picture)}`
 }
 
 /** Returns a notice if the cluster waits for an operator to raise its version; otherwise an empty text. */

@@ -1,6 +1,12 @@
 // Reads the problems, actions, broken links and build of each member that the browser reaches, from `quorate/journal`.
 
-import { type ProblemsAndBackup, parseProblemsAndBackup, problemsFrom } from '../status/index.js'
+import {
+  type ProblemsAndBackup,
+  type WitnessReport,
+  parseProblemsAndBackup,
+  parseWitness,
+  problemsFrom,
+} from '../status/index.js'
 import { fetchText, fieldOf, isReachable, listField, textField } from './gateway.js'
 import type { Release } from './words.js'
 
@@ -38,6 +44,7 @@ export interface MemberEventHistory extends ProblemsAndBackup {
   readonly links: readonly BrokenLink[]
   /** The cluster version, if it is being held back so that etcd members can rejoin; otherwise empty. */
   readonly heldVersion: string
+  readonly witness?: WitnessReport
   readonly steps: readonly HistoryStep[]
   readonly waits: readonly HistoryWait[]
 }
@@ -72,6 +79,7 @@ export function eventHistoryOf(page: unknown): MemberEventHistory {
   const findings = parseProblemsAndBackup(page)
   return {
     ...findings,
+    ...parseWitness(page),
     problems: findings.problems ?? problemsFrom(facts, Date.now()),
     name: member,
     clusterId: textField(page, 'clusterId'),

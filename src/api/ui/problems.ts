@@ -2,7 +2,7 @@
 // Thresholds are those of etcd's alert rules where they exist.
 
 import { missingEntryCount, missingEntriesText } from '../progress/index.js'
-import { clusterProblems, refusesWrites } from '../status/index.js'
+import { clusterProblems, isPairWithWitness, outlastsPartner, refusesWrites } from '../status/index.js'
 import type { MemberView } from './members.js'
 import type { PageModel } from './page-model.js'
 import { isFull, spaceAdvice } from './space-advice.js'
@@ -62,11 +62,26 @@ export function whyBehind(member: MemberView, { members, mark }: PageModel): str
   return member.status?.stall ?? (lack ? missingEntriesText(lack) : undefined)
 }
 
-/** Returns the number of further voters that the cluster can lose; negative without a majority that stores writes. */
-function spareOf(picture: PageModel): number {
-  const voters = picture.members.filter(({ isLearner }) => !isLearner)
-  const failed = voters.filter((voter) => isDown(voter) || whyBehind(voter, picture) !== undefined)
-  return Math.ceil(voters.length / 2) - 1 - failed.length
+/** Returns the voters, each with its report on the witness. */
+export const votersOf = ({ members, eventHistories }: PageModel) =>
+  members
+    .filter(({ isLearner }) => !isLearner)
+    .map((voter) => ({
+      ...voter,
+      name: nameOf(voter),
+      witness: eventHistories.find(({ id }) => id === voter.id)?.witness,
+    }))
+
+/**
+ * Returns the number of further voters that the cluster can lose; negative without a quorum that stores writes.
+ * Undefined if that depends on a voter whose report on the witness the browser does not get.
+ */
+function spareOf(picture: PageModel): number | undefined {
+  const voters = votersOf(picture)
+  const working = voters.filter((voter) => !isDown(voter) && whyBehind(voter, picture) === undefined)
+  if (!isPairWithWitness(voters)) return working.length - Math.floor(voters.length / 2) - 1
+  if (working.some(({ witness }) => witness === undefined)) return undefined
+  return working.length - (working.every(outlastsPartner) ? 1 : 2)
 }
 
 export function problemsOf(picture: PageModel): readonly Problem[] {
@@ -165,16 +180,17 @@ function absent(picture: PageModel): Problem[] {
   const spare = spareOf(picture)
   const title = `${listText(down.map(nameOf))} ${down.length === 1 ? 'is' : 'are'} down`
   const start = `Start ${down.length === 1 ? 'it' : 'them'} again`
-  if (spare < 0)
+  if (spare !== undefined && spare < 0)
     return [
       critical(title, `Nothing can be written without a majority. ${start}, with the old data.`, MANUAL.lostMajority),
     ]
   // Without a leader it is unknown whether writes continue.
-  const left = !hasLeader(picture)
-    ? ''
-    : spare === 0
-      ? ' Losing one more voting member stops all writes.'
-      : ` The cluster tolerates the loss of ${spare} more.`
+  const left =
+    !hasLeader(picture) || spare === undefined
+      ? ''
+      : spare === 0
+        ? ' Losing one more voting member stops all writes.'
+        : ` The cluster tolerates the loss of ${spare} more.`
   return [warning(title, `${start}, or replace ${down.length === 1 ? 'it' : 'them'}.${left}`, MANUAL.replace)]
 }
 
@@ -186,7 +202,7 @@ function lagging(picture: PageModel): Problem[] {
     const name = nameOf(member)
     const title = member.status?.stall === undefined ? `${name} is behind` : `The disk of ${name} has stalled`
     const advice = `${name}: ${why}.`
-    if (member.isLearner || spare > 0) return warning(title, advice, MANUAL.troubleshooting)
+    if (member.isLearner || spare === undefined || spare > 0) return warning(title, advice, MANUAL.troubleshooting)
     if (spare === 0)
       return warning(title, `${advice} Losing another voting member stops all writes.`, MANUAL.troubleshooting)
     return critical(title, `${advice} Nothing can be written without a majority.`, MANUAL.troubleshooting)

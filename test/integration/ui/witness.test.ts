@@ -1,0 +1,49 @@
+// What the status page says about the quorum of two voters with a witness.
+import t from 'tap'
+import { eventHistoryOf } from '#src/api/ui/journal.js'
+import type { PageModel } from '#src/api/ui/page-model.js'
+import { problemsOf } from '#src/api/ui/problems.js'
+
+interface Seen {
+  /** State of the witness; undefined if the browser gets no report. */
+  readonly state?: string
+  readonly fault?: 'down' | 'stalled'
+}
+
+/** Returns the advice on the page of `a`. `a` and `b` vote, and `c` is a learner. */
+function adviceOf(...seen: Seen[]): string[] {
+  const members = seen.map(({ fault }, i) => ({
+    id: 'abc'[i]!,
+    name: 'abc'[i]!,
+    isLearner: i === 2,
+    isLinked: fault !== 'down',
+    status: fault === 'down' ? undefined : { stall: fault && 'disk stalled' },
+  }))
+  const eventHistories = seen.map(({ state }, i) =>
+    eventHistoryOf(state === undefined ? {} : { id: 'abc'[i], witness: { state, text: '' } }),
+  )
+  const metrics = { total: () => 1, samples: () => [] }
+  const picture = { members, mark: 0, eventHistories, metrics } as unknown as PageModel
+  return problemsOf(picture).map(({ isCritical, advice }) => `${isCritical ? 'critical' : 'warning'}: ${advice}`)
+}
+
+t.test('counts on one of two voters only if it reports that it would go on', async (t) => {
+  const [safe, alone, unsafe] = [{ state: 'protected' }, { state: 'alone' }, { state: 'unprotected' }]
+  const [down, stalled] = [{ fault: 'down' }, { ...unsafe, fault: 'stalled' }] as const
+  const start = 'warning: Start it again, or replace it.'
+  const last = `${start} Losing one more voting member stops all writes.`
+  const lost = 'critical: Nothing can be written without a majority. Start it again, with the old data.'
+  const cases: readonly (readonly [Seen[], string])[] = [
+    [[alone, down], last],
+    [[safe, down], last],
+    [[unsafe, down], lost],
+    [[{}, down], lost],
+    [[safe, safe, down], `${start} The cluster tolerates the loss of 1 more.`],
+    [[safe, unsafe, down], last],
+    [[safe, {}, down], start],
+    [[alone, stalled], 'warning: b: disk stalled. Losing another voting member stops all writes.'],
+    [[stalled, {}], 'warning: a: disk stalled.'],
+    [[unsafe, stalled], 'critical: b: disk stalled. Nothing can be written without a majority.'],
+  ]
+  for (const [seen, advice] of cases) t.same(adviceOf(...seen), [advice], JSON.stringify(seen))
+})
