@@ -1,4 +1,4 @@
-// The store of the witness: small objects that are changed by conditional writes (docs/internals/witness.md).
+// The store of the witness: small objects that are changed by conditional writes (docs/internals/witness-protocol.md).
 
 export interface StoredObject {
   /** Owned. */

@@ -1,4 +1,4 @@
-// Lets one of two voters go on without the other (docs/internals/witness.md). The witness is a record that is changed
+// Lets one of two voters go on without the other (docs/internals/witness-protocol.md). The witness is a record that is changed
 // by compare-and-swap. A member whose claim of it has succeeded is a quorum by itself: `Raft.isAlone`.
 //
 //   (leader: create) --> new --(leader: release)--> free --(leader or candidate: claim)--> held --(release)--> free
