@@ -9,7 +9,7 @@ import { World, type WorldHooks } from './raft/world.js'
 
 const STEPS = 3000
 /** A change of Raft shifts all runs. The search then goes on for this many seeds, and notes the new one. */
-const SEEDS_MAX = 20_000
+const SEEDS_MAX = 8000
 
 t.setTimeout(0)
 

@@ -4,9 +4,11 @@
 import assert from 'node:assert/strict'
 import type { MemberId } from '#src/base/index.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
+import type { WitnessStore } from '#src/env/index.js'
 import { WITNESS } from './server/bucket.js'
 import { CLUSTER, KV, MAINTENANCE } from './server/client.js'
 import type { Machine } from './server/machine.js'
+import { restoreMember, saveSnapshot } from './server/slips.js'
 import { type Script, type Stage, playAll, putOf } from './server/stage.js'
 
 interface Pair {
@@ -91,6 +93,7 @@ const survives =
       [],
     )
     assert.match(other.metrics, /^quorate_witness_alone 1$/m)
+    assert.equal(other.log.split('claimed the witness').length, 2, 'it has claimed twice')
     await says(stage, other, new RegExp(`serves without ${victim.name}`))
     end()
     await protectedPair(stage)
@@ -164,6 +167,52 @@ const isNotUsed =
     await stage.put(machines[0], 'before')
     machines[1].kill()
     await servesNothing(stage, machines[0])
+  }
+
+/** Changes the stores of the processes that start from now on. */
+function alterStores(
+  { world: { bucket } }: Stage,
+  alter: (store: WitnessStore, host: string) => Partial<WitnessStore>,
+): void {
+  const storeOf = bucket.storeOf.bind(bucket)
+  bucket.storeOf = (url, host, clock) => {
+    const store = storeOf(url, host, clock)
+    return { ...store, ...alter(store, host) }
+  }
+}
+
+/** The follower restarts with a copy of the bucket, under another URL or behind another endpoint. */
+const meetsCopy =
+  (keepsUrl: boolean): Script =>
+  async (stage) => {
+    const pair = await startPair(stage)
+    const { objects } = stage.world.bucket
+    for (const machine of [pair.leader, pair.follower]) machine.kill()
+    objects.set('s3://bucket/pair-2/witness', objects.get('s3://bucket/pair/witness')!)
+    const { host } = pair.follower
+    if (keepsUrl) alterStores(stage, ({ url }, of) => (of === host ? { url: url.replace('-2', '') } : {}))
+    pair.follower.startOnce([...stage.flags('new'), `${WITNESS}-2`])
+    pair.leader.startOnce()
+    await stage.serving(pair.leader, pair.follower)
+    await sleep(stage, keepsUrl ? 20_000 : 0)
+    cutLink(stage, pair)
+    await sleep(stage, 10_000)
+    assert(pair.leader.ledTerm === 0 || pair.follower.ledTerm === 0, 'both serve')
+    stage.world.network.heal()
+    await stage.until('a warning', () => stage.world.machines.some(({ log }) => log.includes('sees another object')))
+  }
+
+const makesFewRequests =
+  (cause: RegExp, prepare: (stage: Stage, machines: readonly Machine[]) => void): Script =>
+  async (stage) => {
+    const machines = [stage.newMachine(), stage.newMachine()]
+    prepare(stage, machines)
+    await Promise.all(machines.map((one) => stage.serve(one, [...stage.flags('new'), WITNESS])))
+    await sleep(stage, 120_000)
+    assert(stage.world.bucket.requests < 100, `${stage.world.bucket.requests} requests`)
+    const leader = machines.find(({ ledTerm }) => ledTerm > 0)!
+    assert.equal(leader.log.split('does not protect').length, 2, leader.log)
+    await says(stage, leader, cause)
   }
 
 const add = (stage: Stage, at: Machine, peerUrl: string, isLearner: boolean) =>
@@ -363,6 +412,8 @@ await playAll({
 
   async 'a cluster grows from one voter to three and shrinks, and the witness rests but for two'(stage) {
     const [first] = (await stage.bootstrapOnce(1, 'auto', WITNESS)) as [Machine]
+    await sleep(stage, 1000)
+    stage.world.bucket.requests = 0
     await sleep(stage, 60_000)
     assert.equal(stage.world.bucket.requests, 0)
     const second = stage.newMachine()
@@ -431,5 +482,91 @@ await playAll({
     await sleep(stage, 100_000)
     await protectedPair(stage, others)
     await says(stage, leader, /another cluster has written/)
+    for (const machine of others) machine.kill()
+    await sleep(stage, 20 * 60_000)
+    await protectedPair(stage, stage.world.machines.slice(0, 2))
+  },
+
+  'a copy of the record under another URL does not let both serve': meetsCopy(false),
+  'a copy of the record behind another endpoint is noticed': meetsCopy(true),
+
+  async 'a pair whose disks are both reverted is protected again'(stage) {
+    const { leader } = await startPair(stage)
+    const { machines } = stage.world
+    await sleep(stage, 3000)
+    const copies = await Promise.all(machines.map(({ disks }) => disks.copy()))
+    for (let i = 0; i < 50; i++) await stage.put(leader, 'newer')
+    await sleep(stage, 100_000)
+    for (const machine of machines) machine.kill()
+    for (const [i, machine] of machines.entries()) machine.disks = copies[i]!
+    await Promise.all(machines.map((one) => stage.serve(one)))
+    await timed(stage, 3000, 'protection', () => protectedPair(stage))
+  },
+
+  async 'a pair is protected again after a clone has claimed its record'(stage) {
+    const pair = await startPair(stage)
+    await sleep(stage, 3000)
+    const clone = stage.newMachine()
+    clone.disks = await pair.follower.disks.copy()
+    for (const leader of [pair.leader, pair.follower]) cutLink(stage, { leader, follower: clone })
+    await stage.serve(clone, [...stage.flags('new', [clone]), WITNESS])
+    clone.kill()
+    await sleep(stage, 40_000)
+    pair.leader.kill()
+    await stage.put(pair.follower, 'alone')
+  },
+
+  async 'a member of the old pair does not serve beside a restored cluster of one'(stage) {
+    const { leader, follower } = await startPair(stage)
+    const file = await saveSnapshot(stage, leader)
+    for (const machine of [leader, follower]) machine.kill()
+    leader.wipe()
+    await restoreMember(stage, leader, file, 'restored', [leader])
+    await stage.serve(leader, [...stage.flags('new', [leader]), WITNESS])
+    await sleep(stage, 1000)
+    follower.startOnce()
+    await servesNothing(stage, follower)
+  },
+
+  'a store that refuses every ETag causes no loop': makesFewRequests(/refuses a write/, (stage) =>
+    alterStores(stage, (store) => ({ swap: (name, tag, ...rest) => store.swap(name, tag && `not ${tag}`, ...rest) })),
+  ),
+  'a ticket that cannot be saved causes no loop': makesFewRequests(/ENOSPC/, (_, machines) => {
+    for (const { data } of machines.map(({ disks }) => disks)) {
+      const rename = data.rename.bind(data)
+      data.rename = (from, to) => (to.endsWith('tmp00') ? Promise.reject(new Error('ENOSPC')) : rename(from, to))
+    }
+  }),
+
+  async 'a store with quick reads and slow writes lets one member go on'(stage) {
+    let delayMs = 0
+    alterStores(stage, (store) => ({ swap: (...all) => sleep(stage, delayMs).then(() => store.swap(...all)) }))
+    const { leader, follower } = await startPair(stage)
+    await sleep(stage, 1000)
+    delayMs = 2500
+    leader.kill()
+    await timed(stage, 15_000, 'the pause', () => stage.put(follower, 'alone'))
+  },
+
+  async 'a follower notices that it may no longer write'(stage) {
+    let denied = ''
+    alterStores(stage, (store, host) => ({
+      swap: (...all) => (host === denied ? Promise.reject(new Error('access denied')) : store.swap(...all)),
+    }))
+    const { follower } = await startPair(stage)
+    await sleep(stage, 1000)
+    denied = follower.host
+    await sleep(stage, 10 * 60_000)
+    await says(stage, follower, /access denied/)
+  },
+
+  async 'a lost disk heals without the flag while the witness cannot be used'(stage) {
+    const { leader, follower } = await startPair(stage)
+    stage.world.bucket.cut.add(leader.host)
+    follower.wipe()
+    await leader.stop()
+    leader.startOnce(stage.flags('new'))
+    follower.start(stage.flags('existing'))
+    assert.equal(await stage.count(follower, 'before'), 1)
   },
 })

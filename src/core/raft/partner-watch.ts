@@ -56,6 +56,8 @@ export class PartnerWatch {
   onClaimed(): void {
     if (!this.isStopping) this.#claims++
     this.#closeTicks = 0
+    // A new leader has no sample yet, and the partner would seem to have reached it.
+    this.#sample = this.#raft.log.lastIndex
   }
 
   /** `partner` is undefined unless this node is one of two voters. */

@@ -45,8 +45,8 @@ export interface RecordRead {
   readonly record: WitnessRecord | undefined
 }
 
-/** `refused`: the tag of a swap no longer matches. After `failed`, a request may still take effect at any time. */
-export type WitnessResponse = RecordRead | 'done' | 'refused' | 'failed'
+/** After `failed`, a request may still take effect at any time. A swap whose tag no longer matches fails too. */
+export type WitnessResponse = RecordRead | 'done' | 'failed'
 
 /** Why a member needs the claim. */
 export type ClaimCause = 'gone' | 'stopping' | 'silent' | 'stalled' | 'behind'

@@ -10,7 +10,7 @@
 // follower takes one when it has found that record in its own store, and reports it in its responses.
 //
 // The comments name each rule that safety depends on, as in "Rule `holder`". The test takes each of them out in turn.
-// partner-watch.ts decides when to claim and when to release.
+// partner-watch.ts decides when to claim and when to release, and witness-requests.ts when to ask again.
 
 import { type Index, type MemberId, NO_MEMBER, type Term, index as toIndex } from '../../base/index.js'
 import type { Random } from '../../env/index.js'
@@ -23,6 +23,7 @@ import { type Entry, EntryType, type Message, MessageType } from './pb.js'
 import type { Raft } from './raft.js'
 import type { RaftState } from './settings.js'
 import { PartnerWatch } from './partner-watch.js'
+import { type Pending, type Purpose, RequestTracker } from './witness-requests.js'
 import type {
   ClaimCause,
   RecordRead,
@@ -35,22 +36,17 @@ import type {
   WitnessStatus,
 } from './witness-types.js'
 
-/** A member that is alone, or waits for the claim, reads the record this many times as often. */
-const URGENT_POLLS = 6
 /** Polls after which the leader writes a newer commit index into the record. */
 const RENEWAL_POLLS = 2
-/** Failures and slow responses lengthen the timeout up to this factor, so that a distant store can still answer. */
-const TIMEOUT_FACTOR_MAX = 4
+/**
+ * Polls after which any member rewrites the record, as it does at its start. That shows that it may still write, that
+ * its partner sees the same object, and that their cluster lives.
+ */
+const REWRITE_POLLS = 20
+/** Share of a poll for which the partner may know another version of the record. It covers the longest timeout. */
+const DIFFERING_POLLS = 1 / 3
 /** Election timeouts for which a leader with a stalled log leaves the claim to its partner. */
 const ABSTAIN_ELECTIONS = 3
-
-type Purpose = 'read' | 'save' | 'create' | 'release' | 'rewrite' | ClaimCause
-
-interface Pending {
-  readonly request: WitnessRequest
-  readonly purpose: Purpose
-  readonly tick: number
-}
 
 /** What a node knows only for one role in one term. */
 interface Tenure {
@@ -62,6 +58,11 @@ interface Tenure {
   offer?: { readonly id: number; readonly index: Index }
   /** Leader: an entry that it has appended under the present voters, so that no former voter has it. */
   freshIndex?: Index | undefined
+  /** Follower: whether the last note had another nonce than the record, and the ticks that have brought such a note. */
+  differs?: boolean
+  differingTicks?: number
+  /** Leader without a partner: it has seen a record that nobody can claim. */
+  hasRetired?: boolean
 }
 
 /** Returns a number for `id` or `nonce`. */
@@ -73,6 +74,7 @@ export class Witness {
   readonly #raft: Raft
   readonly #config: WitnessConfig
   readonly #watch: PartnerWatch
+  readonly #requests: RequestTracker
   #tenure: Tenure
   /** The ticket that is known to be durable, and the newest one that may be. */
   #ticket: Ticket | undefined
@@ -80,27 +82,14 @@ export class Witness {
   #mustErase = false
   /** No configuration change in the log comes after this index. */
   #changedAt: Index
-  /** The last read. It is stale if the record is believed to have changed since. */
-  #seen: RecordRead | undefined
-  #isStale = true
   #hasHeardSinceRead = false
-  /** The tag of a swap with an unknown outcome. It can still succeed while the witness has that tag. */
-  #doubtfulTag: string | undefined
-  #pending: Pending | undefined
-  #unsent: WitnessRequest | undefined
   #neededClaim = false
-  #failures = 0
-  /** Time that the last answered request took. */
-  #answerTicks = 0
-  #ticks = 0
-  #readTick = 0
-  #writeTick = 0
-  #failedTick = 0
 
   constructor(raft: Raft, config: WitnessConfig, { ticket, entries }: RaftState) {
     this.#raft = raft
     this.#config = config
     this.#watch = new PartnerWatch(raft)
+    this.#requests = new RequestTracker(config)
     this.#tenure = { term: raft.term, isLeader: false }
     this.#ticket = this.#stored = ticket
     this.#changedAt = raft.log.applied
@@ -113,18 +102,23 @@ export class Witness {
 
   tick(): void {
     const raft = this.#raft
-    const pending = this.#pending
-    const usualTicks = this.#config.timeoutTicks
-    const timeoutTicks = Math.min(
-      TIMEOUT_FACTOR_MAX * usualTicks,
-      (1 + this.#failures) * usualTicks + this.#answerTicks,
-    )
-    this.#ticks++
+    const requests = this.#requests
+    const overdue = requests.tick()
     this.#watch.tick(raft.peers.get(this.#partner))
-    if (pending !== undefined && this.#ticks - pending.tick > timeoutTicks) this.onResponse(pending.request, 'failed')
+    this.#compareNonces()
+    if (overdue !== undefined) this.onResponse(overdue.request, 'failed')
     // A new election or a step down would void a claim that is on its way. After a failure, they go ahead.
-    else if (isClaim(pending) && this.#failures === 0) raft.electionElapsed = 0
+    else if (isClaim(requests.pending) && requests.failures === 0) raft.electionElapsed = 0
     this.advance()
+  }
+
+  /** A copy of the record in another store has the same ID. If each member could claim its own, both would serve. */
+  #compareNonces(): void {
+    const tenure = this.#now
+    if (tenure.differs !== true) return
+    tenure.differs = false
+    tenure.differingTicks = (tenure.differingTicks ?? 0) + 1
+    if (tenure.differingTicks > DIFFERING_POLLS * this.#config.pollTicks && this.#stored !== undefined) this.#erase()
   }
 
   /** Called after Raft has handled the message. */
@@ -139,9 +133,12 @@ export class Witness {
     const tenure = this.#now
     const note = witnessNoteOf(message)
     const before = tenure.note === 'none' ? undefined : tenure.note
+    const differs = note !== undefined && note.nonce !== 0 && note.nonce !== this.#nonce
     // The partner has read a record that this node has not. Each new nonce counts once: the stores may differ.
-    if (note !== undefined && note.nonce !== before?.nonce && note.nonce !== 0)
-      this.#isStale ||= note.nonce !== this.#seen?.record?.nonce
+    const isNews = differs && note.nonce !== before?.nonce
+    if (isNews) this.#requests.isStale = true
+    tenure.differs = differs && !isNews && !tenure.isLeader && this.#nonce !== 0
+    if (!tenure.differs) tenure.differingTicks = 0
     tenure.note = note ?? 'none'
     this.#hasHeardSinceRead = true
     this.#watch.isStopping = tenure.isLeader && note?.isSingle === true
@@ -189,47 +186,28 @@ export class Witness {
     this.#mustErase ||= this.#stored !== undefined
     this.#ticket = this.#stored = undefined
     this.#raft.isAlone = false
-    if (this.#pending === undefined || this.#pending.purpose === 'read') return
-    this.#giveUp(this.#pending.request)
-    this.#pending = this.#unsent = undefined
+    const { pending } = this.#requests
+    if (pending !== undefined && pending.purpose !== 'read') this.#requests.end(pending)
   }
 
   onResponse(request: WitnessRequest, response: WitnessResponse): void {
-    const pending = this.#pending
+    const { pending } = this.#requests
     // Rule `one-request`: a late success means nothing. This member may have released the record since.
     if (pending?.request !== request) return
-    this.#pending = this.#unsent = undefined
-    if (response !== 'failed') this.#answerTicks = this.#ticks - pending.tick
-    if (response === 'failed') {
-      this.#failures++
-      this.#failedTick = this.#ticks
-      this.#giveUp(request)
-    } else if (request.kind === 'save') {
-      this.#failures = 0
-      this.#ticket = request.ticket
-    } else if (request.kind === 'swap') {
-      this.#failures = 0
-      this.#isStale = true
-      this.#writeTick = this.#ticks
-      if (response === 'done') this.#onSwapped(pending, request.record)
-    } else if (typeof response === 'object') this.#onRead(response)
+    this.#requests.end(pending, response)
+    if (typeof response === 'object') this.#onRead(response.record)
+    else if (response === 'done' && request.kind === 'save') this.#ticket = request.ticket
+    else if (response === 'done' && request.kind === 'swap') this.#onSwapped(pending, request.record)
     this.advance()
   }
 
-  #giveUp(request: WitnessRequest): void {
-    this.#isStale = true
-    if (request.kind === 'swap') this.#doubtfulTag = request.tag ?? ''
-  }
-
-  #onRead(read: RecordRead): void {
+  #onRead(record: WitnessRecord | undefined): void {
     const raft = this.#raft
-    const { record, tag = '' } = read
-    this.#seen = read
     this.#hasHeardSinceRead = false
-    this.#readTick = this.#ticks
-    if (tag !== this.#doubtfulTag) this.#doubtfulTag = undefined
-    // A store that serves reads and refuses writes keeps counting as failed.
-    if (this.#doubtfulTag === undefined) this.#failures = 0
+    // The record is ahead of this log: both disks were reverted, a clone has claimed, or this leader is deposed. Only in
+    // the last case can it commit no further entry. Otherwise it then replaces the record.
+    if (record !== undefined && record.id === this.#ticket?.id && this.#isOldLog(record) && !raft.isAlone)
+      this.#now.freshIndex = undefined
     // An operator has forced the partner into a new cluster, or restored one. Two clusters must not serve.
     if (raft.isAlone && record !== undefined && (record.id !== this.#ticket?.id || record.holder !== raft.id)) {
       raft.isAlone = false
@@ -239,7 +217,6 @@ export class Witness {
 
   #onSwapped(pending: Pending, record: WitnessRecord): void {
     const raft = this.#raft
-    this.#seen = { tag: undefined, record }
     if (pending.purpose === 'release') raft.trace({ kind: 'witness', step: 'released' })
     // Rule `one-term`: a claim counts only for the candidate or leader of its term, and `Raft.isAlone` ends with that
     // role. Any leader of a later term may release the record.
@@ -255,7 +232,7 @@ export class Witness {
   // --- Work to do ---
 
   get hasWork(): boolean {
-    return this.#mustErase || this.#unsent !== undefined
+    return this.#mustErase || this.#requests.unsent !== undefined
   }
 
   takeErasure(): boolean {
@@ -265,8 +242,8 @@ export class Witness {
   }
 
   takeRequest(): WitnessRequest | undefined {
-    const request = this.#unsent
-    this.#unsent = undefined
+    const request = this.#requests.unsent
+    this.#requests.unsent = undefined
     return request
   }
 
@@ -279,7 +256,7 @@ export class Witness {
     const showsTicket = isCurrent && (isResponse || this.#isSettledLeader)
     setWitnessNote(message, {
       id: showsTicket ? (this.#ticket?.id ?? 0) : 0,
-      nonce: this.#seen?.record?.nonce ?? 0,
+      nonce: this.#nonce,
       isSingle: isResponse ? this.isStopping : raft.isAlone,
     })
   }
@@ -288,8 +265,9 @@ export class Witness {
   advance(): void {
     const raft = this.#raft
     const partner = raft.peers.get(this.#partner)
-    if (partner === undefined) return
+    if (partner === undefined) return this.#retireRecord()
     const tenure = this.#now
+    const requests = this.#requests
     if (raft.isAlone && this.#watch.isBack(this.isStopping)) raft.isAlone = false
     // A partner without the witness would elect this member even if it had lost its disk after a claim.
     if (!raft.isAlone && tenure.note === 'none' && this.#stored !== undefined) this.#erase()
@@ -302,65 +280,84 @@ export class Witness {
       raft.wantAppendToAll()
       tenure.freshIndex = raft.log.lastIndex
     }
-    const isHeld = this.#seen?.record?.holder === raft.id
+    const isHeld = requests.seen?.record?.holder === raft.id
     const cause = raft.isAlone || this.isStopping ? undefined : this.#watch.claimCause(partner, isHeld)
     // A follower looks again before it starts a term. That term would later depose a leader that has claimed already.
-    if (cause !== undefined && !this.#neededClaim && !tenure.isLeader) this.#isStale = true
+    if (cause !== undefined && !this.#neededClaim && !tenure.isLeader) requests.isStale = true
     this.#neededClaim = cause !== undefined
-    const pollTicks = this.#config.pollTicks / (raft.isAlone || cause !== undefined ? URGENT_POLLS : 1)
-    // The first failure may only mean that an idle connection was closed, so it is repeated at once.
-    const pauseTicks = Math.min(2 ** (this.#failures - 1) - 1, pollTicks / URGENT_POLLS)
-    if (this.#pending !== undefined || this.#ticks - this.#failedTick < pauseTicks) return
-    if (this.#seen === undefined || this.#isStale) return this.#send({ kind: 'read' }, 'read')
-    if (this.#maybeChange(this.#seen, cause)) return
-    if (this.#ticks - this.#readTick >= pollTicks) this.#send({ kind: 'read' }, 'read')
+    const isUrgent = raft.isAlone || cause !== undefined
+    if (!requests.maySend(isUrgent)) return
+    const { seen, isStale } = requests
+    if (seen === undefined || isStale || (!this.#maybeChange(seen, cause) && requests.isPollDue(isUrgent)))
+      requests.send({ kind: 'read' }, 'read')
+  }
+
+  /**
+   * The only voter of a cluster makes sure, once, that nobody can claim the record. It may have been restored from a
+   * backup of a pair, whose other member would serve beside it as soon as its machine is switched on.
+   */
+  #retireRecord(): void {
+    const { members, role, id } = this.#raft
+    const requests = this.#requests
+    const isOnlyVoter = members.voters.length === 1 && members.voters[0] === id && members.outgoing.length === 0
+    if (role !== 'leader' || !isOnlyVoter || !this.#isSettled || this.#now.hasRetired === true) return
+    if (!requests.maySend(false)) return
+    if (requests.seen === undefined || requests.isStale) requests.send({ kind: 'read' }, 'read')
+    else if ((requests.seen.record?.holder ?? 'new') === 'new') this.#now.hasRetired = true
+    else this.#create()
+  }
+
+  #swap(purpose: Purpose, next: Omit<WitnessRecord, 'nonce'>): true {
+    // Rule `nonce`: a tag is a hash of the content. If content came back, a late request could match again.
+    const nonce = drawRecordNumber(this.#raft.config.random)
+    this.#requests.send({ kind: 'swap', tag: this.#requests.seen!.tag, record: { ...next, nonce } }, purpose)
+    return true
+  }
+
+  #create(): true {
+    const { config, term, log } = this.#raft
+    const { clusterId } = this.#config
+    return this.#swap('create', {
+      clusterId,
+      id: drawRecordNumber(config.random),
+      term,
+      holder: 'new',
+      index: log.applied,
+    })
   }
 
   /** Changes the record or the ticket, if that is due. Returns false if it is not. */
-  #maybeChange({ tag, record }: RecordRead, cause: ClaimCause | undefined): boolean {
+  #maybeChange({ record }: RecordRead, cause: ClaimCause | undefined): boolean {
     const raft = this.#raft
+    const requests = this.#requests
     const { term, log } = raft
-    const swap = (purpose: Purpose, next: Omit<WitnessRecord, 'nonce'>): true => {
-      // Rule `nonce`: a tag is a hash of the content. If content came back, a late request could match again.
-      const nonce = drawRecordNumber(raft.config.random)
-      this.#send({ kind: 'swap', tag, record: { ...next, nonce } }, purpose)
-      return true
-    }
     const committed = toIndex(Math.min(log.committed, log.stable))
     if (record !== undefined && cause !== undefined && this.#mayClaim(record)) {
       if (raft.role === 'follower' || raft.role === 'preCandidate') campaignForClaim(raft)
       // Rule `own-vote`: a candidate claims only when its term is durable. Otherwise it could lead that term twice.
       const hasVoted = raft.role === 'leader' || (raft.role === 'candidate' && raft.votes.has(raft.id))
-      if (hasVoted) return swap(cause, { ...record, term, holder: raft.id })
+      if (hasVoted) return this.#swap(cause, { ...record, term, holder: raft.id })
     }
     if (this.#mayTakeTicket(record)) {
       this.#stored = { id: record!.id, partner: this.#partner, index: log.applied }
-      this.#send({ kind: 'save', ticket: this.#stored }, 'save')
+      requests.send({ kind: 'save', ticket: this.#stored }, 'save')
       return true
     }
-    if (this.#mayCreate(record)) {
-      const id = drawRecordNumber(raft.config.random)
-      return swap('create', { clusterId: this.#config.clusterId, id, term, holder: 'new', index: committed })
-    }
+    if (this.#mayCreate(record)) return this.#create()
     if (record === undefined) return false
-    const isOld = committed > record.index && this.#ticks - this.#writeTick >= RENEWAL_POLLS * this.#config.pollTicks
+    const isOld = committed > record.index && requests.isUnwrittenFor(RENEWAL_POLLS)
     if ((record.holder !== 'free' || isOld) && this.#mayRelease(record))
-      return swap(record.holder === 'free' ? 'rewrite' : 'release', {
+      return this.#swap(record.holder === 'free' ? 'rewrite' : 'release', {
         ...record,
         term,
         holder: 'free',
         index: committed,
       })
-    if (raft.isAlone && isOld && record.holder === raft.id) return swap('rewrite', { ...record, index: committed })
+    if (raft.isAlone && isOld && record.holder === raft.id)
+      return this.#swap('rewrite', { ...record, index: committed })
+    const isDue = record.id === this.#ticket?.id && record.holder === 'free' && requests.isUnwrittenFor(REWRITE_POLLS)
     // An abandoned claim could land at any time, and leave the record held while both members believe it to be free.
-    return tag === this.#doubtfulTag && swap('rewrite', record)
-  }
-
-  #send(request: WitnessRequest, purpose: Purpose): void {
-    this.#pending = { request, purpose, tick: this.#ticks }
-    this.#unsent = request
-    // Cleared now: news that arrives during the read may be newer than its result.
-    if (purpose === 'read') this.#isStale = false
+    return (isDue || requests.isInDoubt) && this.#swap('rewrite', record)
   }
 
   // --- Rules ---
@@ -381,20 +378,25 @@ export class Witness {
   #mayTakeTicket(record: WitnessRecord | undefined): boolean {
     const { offer } = this.#now
     if (offer === undefined || offer.id !== record?.id || offer.id === this.#ticket?.id) return false
+    if (this.#seesOtherVersion) return false
     // Rule `current-offer`: a delayed offer may be older than a third voter, with which the leader has committed more.
     return this.#isSettled && offer.index >= this.#changedAt
   }
 
   #mayCreate(record: WitnessRecord | undefined): boolean {
     if (!this.#isSettledLeader || this.#raft.isAlone || this.#isOfOtherCluster(record)) return false
-    if (record !== undefined && record.id === this.#ticket?.id) return false
+    if (record !== undefined && record.id === this.#ticket?.id && !this.#isOldLog(record)) return false
     // A leader that was deposed without knowing would replace the claim of its successor, and nobody could serve.
     return this.#hasHeardSinceRead && typeof this.#now.note === 'object'
   }
 
-  /** A cluster without a ticket replaces any record, as a restored one must. Otherwise two clusters would take turns. */
+  /**
+   * A cluster without a ticket replaces any record, as a restored one must. The first cluster takes it back only when it
+   * is not in use, or the two would take turns.
+   */
   #isOfOtherCluster(record: WitnessRecord | undefined): boolean {
-    return this.#ticket !== undefined && record !== undefined && record.clusterId !== this.#config.clusterId
+    if (this.#ticket === undefined || record === undefined || record.clusterId === this.#config.clusterId) return false
+    return !this.#requests.isUnchangedFor(record.holder === 'new' ? 1 : 2 * REWRITE_POLLS)
   }
 
   #mayRelease(record: WitnessRecord): boolean {
@@ -430,7 +432,18 @@ export class Witness {
     return typeof note === 'object' && note.id === this.#ticket?.id
   }
 
+  get #seesOtherVersion(): boolean {
+    const { note, isLeader } = this.#now
+    return !isLeader && typeof note === 'object' && note.nonce !== this.#requests.seen?.record?.nonce
+  }
+
   // --- State ---
+
+  /** Nonce of the record as this node has last seen it; 0 if it has seen none, or cannot look now. */
+  get #nonce(): number {
+    const { failures, seen } = this.#requests
+    return failures > 0 ? 0 : (seen?.record?.nonce ?? 0)
+  }
 
   get #partner(): MemberId {
     return partnerOf(this.#raft.members, this.#raft.id)
@@ -451,25 +464,27 @@ export class Witness {
 
   get status(): WitnessStatus {
     const hasTicket = this.#ticket !== undefined
-    return { state: this.#state, partner: this.#partner, isFailing: this.#failures > 0, hasTicket }
+    return { state: this.#state, partner: this.#partner, isFailing: this.#requests.failures > 0, hasTicket }
   }
 
   get #state(): WitnessState {
     const { id, isAlone } = this.#raft
     const { note, offer, isLeader } = this.#now
-    const record = this.#seen?.record
+    const { seen, failures, isInDoubt } = this.#requests
+    const record = seen?.record
     if (this.#partner === NO_MEMBER) return 'resting'
     if (isAlone) return 'alone'
     if (note === 'none') return 'partner lacks witness'
     if (this.isLeaderAlone) return 'held by partner'
-    if (this.#failures > 0) return 'requests fail'
+    if (failures > 0) return 'requests fail'
     if (this.#isOfOtherCluster(record)) return 'other cluster'
-    if (!isLeader && offer !== undefined && offer.id !== record?.id) return 'other record'
+    const isOther = offer?.id !== record?.id || (this.#ticket === undefined && this.#seesOtherVersion)
+    if (!isLeader && offer !== undefined && isOther) return 'other record'
     if (record?.holder === this.#partner) return 'held by partner'
     if (record === undefined || record.id !== this.#ticket?.id) return 'no ticket'
     if (this.#isOldLog(record)) return 'old log'
     if (isLeader && !this.#hasPartnerTicket) return 'partner lacks ticket'
-    if (record.holder === 'free' && this.#doubtfulTag === undefined) return 'protected'
+    if (record.holder === 'free' && !isInDoubt) return 'protected'
     return record.holder === id ? 'not released' : 'no ticket'
   }
 }

@@ -5,7 +5,7 @@ import type { LinkActivity } from '../consensus/connectivity.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 
 const CHECK_MS = 20
-/** Time for which a member that is alone waits for its partner to catch up. Without that, the partner cannot serve. */
+/** Time for which a leader waits for its partner to catch up, and for the release. Without that, the partner cannot serve. */
 const CATCH_UP_MS = 5000
 /** Time for which a member waits for its partner's claim. It covers a release and a claim, with new connections. */
 const CLAIM_MS = 3000
@@ -27,7 +27,10 @@ export async function stopBesidePartner(
     while (isLinked() && isOpen() && clock.monotonicMs() < endMs) await sleep(clock, CHECK_MS)
   }
   node.announceStop()
-  await waitWhile(() => node.isAlone, CATCH_UP_MS)
+  // A successor could release the record too, but it would first have to create a new one if it has no ticket.
+  const isReleasing = (): boolean =>
+    node.role === 'leader' && ['alone', 'not released', 'partner lacks ticket'].includes(node.witnessStatus!.state)
+  await waitWhile(isReleasing, CATCH_UP_MS)
   await handOver()
   const isUsed = (): boolean =>
     !['partner lacks witness', 'other record', 'other cluster'].includes(node.witnessStatus!.state)

@@ -24,12 +24,15 @@ t.test('records and tickets come back as written, and no damaged one throws', as
     }
     const ticket = { id, partner, index: at }
     const formats = [
-      [record, encodeRecord(record), decodeRecord],
+      [{ url: 's3://b', ...record }, encodeRecord(record, 's3://b'), decodeRecord],
       [ticket, encodeTicket(self, ticket), (bytes: Uint8Array) => decodeTicket(self, bytes)],
     ] as const
     for (const [value, bytes, decode] of formats) {
       const fields = JSON.parse(Buffer.from(bytes).toString()) as object
-      const odd = { ...fields, [random.pick(Object.keys(fields))]: random.pick(ODD_VALUES) }
+      const odd = {
+        ...fields,
+        [random.pick(Object.keys(fields).filter((name) => name !== 'url'))]: random.pick(ODD_VALUES),
+      }
       const damaged = [
         bytes.subarray(0, random.below(bytes.length - 2)),
         random.bytes(20),

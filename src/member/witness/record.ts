@@ -1,6 +1,6 @@
 // The witness's record in its store: one small JSON object.
 //
-//   {"quorateWitness":1,"cluster":"cdf818194e3a8c32","id":1739,"term":4,"holder":"8e9e05c52164694d","index":812,"nonce":90}
+//   {"quorateWitness":1,"url":"s3://b/p","cluster":"cdf81819","id":1739,"term":4,"holder":"free","index":812,"nonce":90}
 //
 // `holder` is a member ID in hex, `free` or `new`.
 
@@ -14,20 +14,20 @@ const HEX_ID = /^[0-9a-f]{1,16}$/
 /** An ETag that no object has. */
 const WRONG_TAG = `"${'0'.repeat(32)}"`
 
-export function encodeRecord(record: WitnessRecord): Uint8Array {
+export function encodeRecord(record: WitnessRecord, url: string): Uint8Array {
   const { id, term, index, nonce } = record
   const holder = typeof record.holder === 'string' ? record.holder : hexId(record.holder)
-  const fields = { quorateWitness: FORMAT, cluster: hexId(record.clusterId), id, term, holder, index, nonce }
+  const fields = { quorateWitness: FORMAT, url, cluster: hexId(record.clusterId), id, term, holder, index, nonce }
   return Buffer.from(`${JSON.stringify(fields)}\n`)
 }
 
 /** Returns undefined for anything but a record of this format. */
-export function decodeRecord(bytes: Uint8Array): WitnessRecord | undefined {
-  const { quorateWitness, cluster, holder, ...numbers } = parseFields(bytes)
+export function decodeRecord(bytes: Uint8Array): (WitnessRecord & { readonly url: string }) | undefined {
+  const { quorateWitness, url, cluster, holder, ...numbers } = parseFields(bytes)
   const { id, term: ofTerm, index: at, nonce } = numbers
   if (quorateWitness !== FORMAT || !isHexId(cluster) || !isCount(ofTerm) || !isCount(at)) return undefined
-  if (!isCount(id) || !isCount(nonce) || id === 0 || nonce === 0) return undefined
-  const record = { clusterId: clusterId(BigInt(`0x${cluster}`)), id, term: term(ofTerm), index: index(at), nonce }
+  if (typeof url !== 'string' || !isCount(id) || !isCount(nonce) || id === 0 || nonce === 0) return undefined
+  const record = { url, clusterId: clusterId(BigInt(`0x${cluster}`)), id, term: term(ofTerm), index: index(at), nonce }
   if (holder === 'free' || holder === 'new') return { ...record, holder }
   return isHexId(holder) ? { ...record, holder: memberId(BigInt(`0x${holder}`)) } : undefined
 }
@@ -51,7 +51,8 @@ export async function readRecord(store: WitnessStore, signal: AbortSignal): Prom
   const object = await store.read(RECORD, signal)
   if (object === undefined) return { tag: undefined, record: undefined }
   const record = decodeRecord(object.bytes)
-  if (record !== undefined) return { tag: object.tag, record }
+  // A copy from another location grants nothing: the partner may still use the original.
+  if (record !== undefined) return { tag: object.tag, record: record.url === store.url ? record : undefined }
   throw new Error(`${store.url}/${RECORD} is not a record that this release can read; choose another prefix`)
 }
 
@@ -60,7 +61,7 @@ export const swapRecord = (
   tag: string | undefined,
   record: WitnessRecord,
   signal: AbortSignal,
-): Promise<boolean> => store.swap(RECORD, tag, encodeRecord(record), signal)
+): Promise<boolean> => store.swap(RECORD, tag, encodeRecord(record, store.url), signal)
 
 /**
  * Reports whether the store refuses writes whose condition is wrong. Some accept every write, and would let both

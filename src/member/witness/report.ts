@@ -38,7 +38,10 @@ const CAUSES: Readonly<Record<ClaimCause, string>> = {
 export class WitnessReport {
   readonly #parts: WitnessReportParts
   #unprotectedSinceMs: number | undefined
-  /** The state of which the log has last warned. */
+  #isProblem = false
+  /** The state at the last tick, since when it has lasted, and the state of which the log has last warned. */
+  #state: WitnessState | undefined
+  #stateSinceMs = 0
   #warned: WitnessState | undefined
 
   constructor(parts: WitnessReportParts) {
@@ -54,7 +57,7 @@ export class WitnessReport {
   get view(): WitnessView {
     const { state } = this.#parts.node.witnessStatus!
     if (state === 'resting' || state === 'protected') return { state, text: '', isProblem: false }
-    const isProblem = state === 'alone' || this.#warned !== undefined
+    const isProblem = state === 'alone' || this.#isProblem
     return { state: state === 'alone' ? state : 'unprotected', text: this.#textOf(state), isProblem }
   }
 
@@ -72,6 +75,8 @@ export class WitnessReport {
   tick(nowMs: number): void {
     const { node, logger, url } = this.#parts
     const { state } = node.witnessStatus!
+    if (state !== this.#state) [this.#state, this.#stateSinceMs] = [state, nowMs]
+    this.#isProblem = nowMs - (this.#unprotectedSinceMs ?? nowMs) >= GRACE_MS
     if (state === 'resting' || state === 'protected' || state === 'alone') {
       if (state === 'protected' && this.#unprotectedSinceMs !== undefined)
         logger.info('the witness protects this member', { url })
@@ -79,7 +84,7 @@ export class WitnessReport {
       return
     }
     this.#unprotectedSinceMs ??= nowMs
-    if (nowMs - this.#unprotectedSinceMs < GRACE_MS || this.#warned === state) return
+    if (nowMs - this.#stateSinceMs < GRACE_MS || this.#warned === state) return
     this.#warned = state
     logger.warn('the witness does not protect this member', { cause: this.#textOf(state) })
   }

@@ -46,7 +46,8 @@ export class WitnessRequests {
     this.#isFit ??= await honoursConditions(store, `probe-${hexId(self)}`, random, signal)
     if (!this.#isFit) throw new Error(`${store.url} ignores the conditions of writes, so it cannot hold a witness`)
     if (request.kind === 'read') return readRecord(store, signal)
-    return (await swapRecord(store, request.tag, request.record, signal)) ? 'done' : 'refused'
+    if (await swapRecord(store, request.tag, request.record, signal)) return 'done'
+    throw new Error(`${store.url} refuses a write, although its condition names the version that was just read`)
   }
 
   async #save(ticket: Ticket): Promise<WitnessResponse> {

@@ -106,14 +106,14 @@ export const RULES: Readonly<Record<string, Rule>> = {
     options: LATE_REQUESTS,
     edits: [
       never(/\(pending\?\.request !== request\)/),
-      [/const pending = this\.#pending;(?=\s+\/\/ Rule)/, 'const pending = request.pending;'],
-      [/this\.#unsent = request;/, '$& request.pending = this.#pending;'],
+      [/const \{ pending \} = this\.#requests;(?=\s+\/\/ Rule)/, 'const { pending } = request;'],
+      [/this\.#requests\.unsent = undefined;/, '$& if (request) request.pending = this.#requests.pending;'],
     ],
   },
   nonce: {
     seed: 31,
     options: LATE_REQUESTS,
-    edits: [[/const nonce = drawRecordNumber\(raft\.config\.random\)/, 'const nonce = 1']],
+    edits: [[/const nonce = drawRecordNumber\(this\.#raft\.config\.random\)/, 'const nonce = 1']],
   },
 }
 

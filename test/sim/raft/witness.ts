@@ -85,7 +85,7 @@ export class SimWitness {
   #serve(store: number, request: WitnessRequest & { kind: 'read' | 'swap' }): WitnessResponse {
     const now = this.#stores[store]!
     if (request.kind === 'read') return now
-    if (request.tag !== now.tag) return 'refused'
+    if (request.tag !== now.tag) return 'failed'
     const { record } = request
     this.#world.note(0x3a8, store, () => `store ${store} holds ${textOf(record)}`)
     // Like an ETag, the tag depends only on the content.
@@ -96,14 +96,19 @@ export class SimWitness {
 
   #travel(one: Omit<Travelling, 'lateUntil'>): void {
     const { random, steps } = this.#world
-    if (this.#hasTrouble()) return
+    // A save is local, so it ends in one way or the other.
+    if (this.#hasTrouble()) return one.request.kind === 'save' ? this.#fail(one) : undefined
     const lateUntil = this.#hasTrouble() ? steps + random.below(1500) : 0
     // The client reports a failure, and the request arrives all the same.
-    if (one.response === undefined && this.#hasTrouble())
-      this.#travelling.push({ ...one, lateUntil: 0, response: 'failed' })
+    if (one.response === undefined && this.#hasTrouble()) this.#fail(one)
     this.#travelling.push({ ...one, lateUntil })
-    if (this.#travelling.length > TRAVELLING_MAX && !this.#world.healed)
-      this.#travelling.splice(random.below(this.#travelling.length), 1)
+    if (this.#travelling.length <= TRAVELLING_MAX || this.#world.healed) return
+    const lost = random.pick(this.#travelling)
+    if (lost.request.kind !== 'save') this.#travelling.splice(this.#travelling.indexOf(lost), 1)
+  }
+
+  #fail(one: Omit<Travelling, 'lateUntil'>): void {
+    this.#travelling.push({ ...one, lateUntil: 0, response: 'failed' })
   }
 
   #hasTrouble(): boolean {

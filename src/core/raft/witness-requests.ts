@@ -1,0 +1,115 @@
+// A member's requests to the witness: the one that is on its way, its timeout, and what the last ones have shown.
+
+import type { ClaimCause, RecordRead, WitnessConfig, WitnessRequest, WitnessResponse } from './witness-types.js'
+
+/** A member that is alone, or waits for the claim, reads the record this many times as often. */
+const URGENT_POLLS = 6
+/** Failures and slow swaps lengthen the timeout up to this factor, so that a distant store can still answer. */
+const TIMEOUT_FACTOR_MAX = 4
+
+export type Purpose = 'read' | 'save' | 'create' | 'release' | 'rewrite' | ClaimCause
+
+export interface Pending {
+  readonly request: WitnessRequest
+  readonly purpose: Purpose
+  readonly tick: number
+}
+
+export class RequestTracker {
+  pending: Pending | undefined
+  /** The pending request, until a `Ready` has taken it. */
+  unsent: WitnessRequest | undefined
+  /** The last read. It is stale if the record is believed to have changed since. */
+  seen: RecordRead | undefined
+  isStale = true
+  /** Failures in a row. */
+  failures = 0
+  readonly #config: WitnessConfig
+  /** The tag of a swap that has not succeeded, or '' for none. It may still do so while the witness has that tag. */
+  #doubtfulTag: string | undefined
+  #hasSaveFailed = false
+  #ticks = 0
+  #swapTicks = 0
+  #readTick = 0
+  #changedTick = 0
+  #writeTick = -Infinity
+  #failedTick = 0
+
+  constructor(config: WitnessConfig) {
+    this.#config = config
+  }
+
+  /** Returns the pending request if it has timed out. A save never does: the next one would only queue behind it. */
+  tick(): Pending | undefined {
+    const { timeoutTicks } = this.#config
+    const limit = Math.min(TIMEOUT_FACTOR_MAX * timeoutTicks, (1 + this.failures) * timeoutTicks + this.#swapTicks)
+    this.#ticks++
+    const { pending } = this
+    return pending !== undefined && pending.purpose !== 'save' && this.#ticks - pending.tick > limit
+      ? pending
+      : undefined
+  }
+
+  send(request: WitnessRequest, purpose: Purpose): void {
+    this.pending = { request, purpose, tick: this.#ticks }
+    this.unsent = request
+    // Cleared now: news that arrives during the read may be newer than its result.
+    if (purpose === 'read') this.isStale = false
+  }
+
+  /** Ends a request. Without `response`, it is given up, which counts as no failure. */
+  end({ request, tick }: Pending, response?: WitnessResponse): void {
+    this.pending = this.unsent = undefined
+    if (response === 'failed') {
+      this.failures++
+      this.#failedTick = this.#ticks
+    }
+    if (request.kind === 'save') this.#hasSaveFailed = response === 'failed'
+    else this.isStale ||= typeof response !== 'object'
+    if (request.kind === 'swap') {
+      this.#swapTicks = this.#ticks - tick
+      this.#doubtfulTag = response === 'done' ? undefined : (request.tag ?? '')
+      if (response === 'done') [this.seen, this.#writeTick] = [{ tag: undefined, record: request.record }, this.#ticks]
+    }
+    if (typeof response === 'object') this.#onRead(response)
+    // A read that succeeds must not hide that writes fail. Both would then be repeated without a pause.
+    const isRead = typeof response === 'object' && !this.isInDoubt && !this.#hasSaveFailed
+    if (response === 'done' || isRead) this.failures = 0
+  }
+
+  #onRead(read: RecordRead): void {
+    if (read.tag !== this.seen?.tag) this.#changedTick = this.#ticks
+    if ((read.tag ?? '') !== this.#doubtfulTag) this.#doubtfulTag = undefined
+    this.seen = read
+    this.#readTick = this.#ticks
+  }
+
+  /** Whether a swap that was given up could still change the record. */
+  get isInDoubt(): boolean {
+    return this.#doubtfulTag !== undefined
+  }
+
+  /** The first failure may only mean that an idle connection was closed, so it causes no pause. */
+  maySend(isUrgent: boolean): boolean {
+    const pauseTicks = Math.min(2 ** (this.failures - 1) - 1, this.#pollTicks(isUrgent) / URGENT_POLLS)
+    return this.pending === undefined && this.#ticks - this.#failedTick >= pauseTicks
+  }
+
+  isPollDue(isUrgent: boolean): boolean {
+    return this.#ticks - this.#readTick >= this.#pollTicks(isUrgent)
+  }
+
+  /** Whether this process has never written the record, or not for the time of that many polls. */
+  isUnwrittenFor(polls: number): boolean {
+    return this.#ticks - this.#writeTick >= polls * this.#config.pollTicks
+  }
+
+  /** Whether the reads of that many polls have all shown the same record. */
+  isUnchangedFor(polls: number): boolean {
+    return this.#readTick - this.#changedTick >= polls * this.#config.pollTicks
+  }
+
+  #pollTicks(isUrgent: boolean): number {
+    return this.#config.pollTicks / (isUrgent ? URGENT_POLLS : 1)
+  }
+}
