@@ -24,6 +24,7 @@ const SCRIPTS = {
   'kube-apiserver': 'scripts/install/kubernetes.sh',
   'kube-controller-manager': 'scripts/install/kubernetes.sh',
   kubectl: 'scripts/install/kubernetes.sh',
+  pm2: 'scripts/install/pm2.sh',
   pnpm: 'scripts/install/runtimes.sh',
   yarn: 'scripts/install/runtimes.sh',
   prometheus: 'scripts/install/operator-tools.sh',

@@ -50,7 +50,7 @@ if (canRequire()) {
 ${code}} else {
   for (const name of ${JSON.stringify(names.match(/\w+/g))}) {
     module.exports[name] = function () {
-      const error = new Error(name + ' needs the files of the package quorate, which seems to be bundled into this program; exclude it, as with esbuild --external:quorate');
+      const error = new Error(name + " needs the files of the package quorate, which seems to be bundled into this program; exclude it, as with serverExternalPackages: ['quorate'] in Next.js, or esbuild --external:quorate");
       if (/^(start|connect)/.test(name)) return Promise.reject(error);
       throw error;
     };

@@ -34,6 +34,7 @@ const OTHER_READERS = {
   ],
   'standard input': ['tools/cli/common/stdin-reader.ts'],
   "a few bytes of a member's own files, to see that they are whole": ['server/disk/missing-files.ts'],
+  'the files that startMember writes for its member': ['server/supervisor/directory.ts'],
   'the program itself': ['api/http/status-page.ts', 'tools/launch/'],
 }
 

@@ -29,8 +29,14 @@ type DerivedFlag =
 /** A logger with a method for each level, such as `console` or one of pino. */
 export type LevelLogger = Readonly<Record<'debug' | 'info' | 'warn' | 'error', (...args: never[]) => unknown>>
 
+/** A logger that has `log` in place of `info`, such as Nest's. */
+type NestLogger = Readonly<Record<'log' | 'warn' | 'error', (...args: never[]) => unknown>>
+
 export interface MemberOptions extends Omit<FlagOptions, DerivedFlag> {
-  /** Directory that outlasts restarts. The member keeps its files in the subdirectory `quorate`. */
+  /**
+   * Directory that outlasts restarts. The member keeps its files in the subdirectory `quorate`. Calls with the
+   * same directory share one member, in one process or in many.
+   */
   readonly dataDir?: string | undefined
   /**
    * This instance's entry in `peers`: a host, or `host:port`. The port, by default 2379, is for clients, and port + 1
@@ -39,7 +45,7 @@ export interface MemberOptions extends Omit<FlagOptions, DerivedFlag> {
   readonly address?: string | undefined
   /**
    * Addresses of all instances that run a member, as an array or separated by commas. Without it, the member is alone
-   * and listens only on loopback, for development.
+   * and listens only on loopback, for the workers of one machine.
    */
   readonly peers?: string | readonly string[] | undefined
   /**
@@ -48,7 +54,7 @@ export interface MemberOptions extends Omit<FlagOptions, DerivedFlag> {
    */
   readonly secret?: string | readonly string[] | undefined
   /** Receives the log. Default: warnings and errors go to standard error. */
-  readonly logger?: LevelLogger | ((line: LogLine) => void) | undefined
+  readonly logger?: LevelLogger | NestLogger | ((line: LogLine) => void) | undefined
   /** Gives up the start, which otherwise waits for the other instances without limit. It has no effect afterwards. */
   readonly signal?: AbortSignal | undefined
 }
@@ -60,7 +66,8 @@ export interface Member extends AsyncDisposable {
   readonly signal: AbortSignal
   /**
    * Aborts the work of `client.lead`, and waits up to `graceMs` for it, by default 5,000. Then resigns, releases locks
-   * and leases, and stops the member. Work that has not ended keeps its leadership until the TTL. Idempotent.
+   * and leases, and stops the member, which another worker then runs. Work that has not ended keeps its leadership
+   * until the TTL. Idempotent.
    */
   close(options?: { readonly graceMs?: number | undefined }): Promise<void> // eslint-disable-line @typescript-eslint/unified-signatures -- see the next one
   /** This overload lets you pass `close` as an event listener, whose argument would not match the type of `options`. */

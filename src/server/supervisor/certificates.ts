@@ -1,10 +1,10 @@
 // Derives an instance's certificates from the shared secret.
 //
-// The CA's key is derived from the secret, so every instance can act as the same CA, and issues its own certificates at
-// each start. Ordinary mutual TLS then admits exactly those who know the secret. The CA's key is never stored.
+// The CA's key is derived from the secret, so every instance can act as the same CA, and issues its own certificates.
+// Ordinary mutual TLS then admits exactly those who know the secret. The CA's key is never stored.
 
 import { type KeyObject, createECDH, createHash, createPrivateKey, createPublicKey } from 'node:crypto'
-import { generateKeyPairSync, hkdfSync } from 'node:crypto'
+import { X509Certificate, generateKeyPairSync, hkdfSync } from 'node:crypto'
 import { type CertificateProfile, issueCertificate } from '../../net/index.js'
 
 /** Instances of different releases must derive the same CA, so these never change. */
@@ -49,6 +49,38 @@ export async function deriveCertificates(secrets: readonly string[], hosts: read
     server: await issue({ subject: { commonName: 'quorate member' }, hosts, sides: ['server'] }),
   }
 }
+
+/**
+ * Returns what is equal in all certificates that are derived from the same secrets and hosts: the names of the CAs, and
+ * the server's hosts. Returns undefined if a text is not a certificate.
+ */
+export function identityOf(ca: string, server: string) {
+  try {
+    return { cas: casIn(ca).map(({ subject }) => subject), hosts: new X509Certificate(server).subjectAltName }
+  } catch {
+    return undefined
+  }
+}
+
+/**
+ * Tells whether certificates from the disk can stand in for `wanted`. A crash may have cut or mixed their files. Without
+ * `hasSecret`, they may be of any secret.
+ */
+export function areUsable(found: Certificates, wanted: Certificates, hasSecret: boolean): boolean {
+  const [have, need] = [found, wanted].map(({ ca, server }) => identityOf(ca, server.cert))
+  if (have?.hosts !== need?.hosts || (hasSecret && have?.cas.join() !== need?.cas.join())) return false
+  try {
+    const { publicKey } = casIn(found.ca)[0]!
+    return [found.client, found.server].every(({ cert, key }) => {
+      const leaf = new X509Certificate(cert)
+      return leaf.verify(publicKey) && leaf.checkPrivateKey(createPrivateKey(key))
+    })
+  } catch {
+    return false
+  }
+}
+
+const casIn = (pem: string): X509Certificate[] => pem.split(/(?=-----BEGIN)/).map((each) => new X509Certificate(each))
 
 async function caOf(secret: string) {
   const key = caKeyOf(secret)

@@ -16,25 +16,33 @@ const LEVELS: readonly unknown[] = ['debug', 'info', 'warn', 'error', 'panic', '
 /** Message of the log line in which the server says what its start is waiting for. */
 export const WAITING = 'waiting'
 
-/**
- * Warnings that are lowered to `info`. Every start or deployment causes them, so users would learn to ignore warnings.
- */
-const NO_WARNINGS: ReadonlySet<string> = new Set([
-  // These two are about settings that the program has not chosen.
-  'simple token is not cryptographically signed',
-  'Running http and grpc server on single port. This is not recommended for production.',
-  // `startMember` reports these in its own words.
-  WAITING,
-  'Health check error',
-  'creating peer listener failed',
-  // These repeat while a peer is down, which the warning `peer became inactive` already reports.
-  'lost TCP streaming connection with remote peer',
-  'failed to get version',
-  'prober detected unhealthy status',
-])
+/** The task that the server waits with while the alarm NOSPACE refuses writes (src/member/auto-disarm.ts). */
+const NO_SPACE_TASK = 'end the alarm NOSPACE'
 
-/** Causes that need no action: a peer has stopped gracefully, or a lease had expired before its revocation. */
-const HARMLESS_ERRORS: readonly unknown[] = ['the member closes the link', 'lease not found']
+/** Errors that `startMember` reports in its own words. */
+const REPORTED: ReadonlySet<string> = new Set(['Health check error', 'creating peer listener failed'])
+
+/**
+ * The server's warnings that the author of a service can act on, with a remedy unless they explain themselves. A warning
+ * that is not listed, and has no field `remedy`, is lowered to `info`. Most are diagnostics for operators of etcd, or
+ * come with every deployment, so users would learn to ignore warnings.
+ */
+const WARNINGS: readonly (readonly [RegExp, string?])[] = [
+  [/^peer became inactive/, 'another member is down or cut off; `quorate status` shows which'],
+  [/^cannot reach a quorum/, 'start the other instances, or repair the network to them'],
+  [/^slow fdatasync|^the disk (?:has stalled|holds|keeps)/, 'writes wait for the disk of dataDir; use a faster one'],
+  [/^the disk (?:is low|is full|quota)/, 'free space on the disk of dataDir'],
+  [/^database space exceeded/, 'delete keys, or raise quotaBackendBytes'],
+  [/^prober found high clock drift/, 'synchronize the clocks of the machines'],
+  [/^the member has less memory/, 'raise quorateMemoryLimit'],
+  // Harm to the data.
+  [/corrupt|diverged|misses entries|^rebuilding this member|^another process runs with|was moved or replaced/],
+  // Consequences of options that the program has set.
+  [/--[a-z]|limit|witness|encrypt|^pprof is enabled/],
+]
+
+/** Cause that needs no action: a peer has stopped gracefully. */
+const CLEAN_STOP = 'the member closes the link'
 
 /** @throws TypeError */
 export function logTo(logger: MemberOptions['logger']): Log {
@@ -52,15 +60,19 @@ export function logTo(logger: MemberOptions['logger']): Log {
 function adapterOf(logger: MemberOptions['logger']): Log {
   if (logger === undefined) return toStandardError()
   if (typeof logger === 'function') return logger
-  const methods = logger as Partial<Record<keyof LevelLogger | 'bindings', (...args: unknown[]) => unknown>> | null
-  if (typeof methods?.warn !== 'function') throw new TypeError('logger is a function, console, or a logger of pino')
-  // pino drops what follows the message, so it needs the fields first.
-  const isPino = typeof methods.bindings === 'function'
-  return ({ level, message, fields }) => {
+  type Name = keyof LevelLogger | 'log' | 'bindings'
+  const methods = logger as Partial<Record<Name, (...args: unknown[]) => unknown>> | null
+  if (typeof methods?.warn !== 'function')
+    throw new TypeError('logger is a function, console, or a logger of pino or Nest')
+  return (line) => {
+    const { level, message, fields } = line
     const method = level === 'fatal' || level === 'panic' ? 'error' : level
-    // A logger reads `%` as a placeholder if an argument follows the message. For pino none follows, so only the other
-    // call escapes it.
-    if (isPino) methods[method]?.(fields, message)
+    // pino drops what follows the message, so it needs the fields first.
+    if (typeof methods.bindings === 'function') methods[method]?.(fields, message)
+    // Nest prints each further argument as a message of its own.
+    else if (methods.info === undefined)
+      methods[method === 'info' ? 'log' : method]?.(`quorate: ${summarizeLogLine(line)}`)
+    // A logger reads `%` as a placeholder if an argument follows the message.
     else methods[method]?.(`quorate: ${message.replaceAll('%', '%%')}`, fields)
   }
 }
@@ -84,10 +96,8 @@ function toStandardError(): Log {
 export function parseServerLogLine(text: string): LogLine {
   try {
     const { level, msg, ts: _ts, caller: _caller, stacktrace: _stack, ...fields } = JSON.parse(text) as Fields
-    if (typeof msg === 'string' && LEVELS.includes(level)) {
-      const isUsual = NO_WARNINGS.has(msg) || (level === 'warn' && HARMLESS_ERRORS.includes(fields['error']))
-      return { level: isUsual ? 'info' : (level as LogLine['level']), message: msg, fields }
-    }
+    if (typeof msg === 'string' && LEVELS.includes(level))
+      return forService({ level: level as LogLine['level'], message: msg, fields })
   } catch {
     // Not JSON: return it as plain text below.
   }
@@ -95,6 +105,19 @@ export function parseServerLogLine(text: string): LogLine {
 }
 
 type Fields = Readonly<Record<string, unknown>>
+
+/** Applies `REPORTED` and `WARNINGS` to a line of the server. */
+function forService(line: LogLine): LogLine {
+  const { level, message, fields } = line
+  if (REPORTED.has(message)) return { ...line, level: 'info' }
+  if (level !== 'warn' && level !== 'error') return line
+  // The alarm stops the writes of every instance, but only the one that is full logs an error.
+  if (message === WAITING && fields['task'] === NO_SPACE_TASK)
+    return { level, message: 'writes are refused until every member has space', fields: { reason: fields['why'] } }
+  const known = fields['error'] === CLEAN_STOP ? undefined : WARNINGS.find(([pattern]) => pattern.test(message))
+  if (known?.[1] !== undefined) return { ...line, fields: { ...fields, remedy: known[1] } }
+  return known !== undefined || level === 'error' || 'remedy' in fields ? line : { ...line, level: 'info' }
+}
 
 /** Returns a line as one sentence: its message, its cause and its remedy. */
 export function summarizeLogLine({ message, fields: { error, reason, remedy } }: LogLine): string {

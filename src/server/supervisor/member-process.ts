@@ -1,4 +1,5 @@
-// Runs the member in a child process (src/member-main.ts), and restarts it when it exits.
+// Runs the member in a child process (src/member-main.ts), and restarts it when it exits. While another worker runs
+// the member, this process waits for its turn (src/tools/cli/claim-directory.ts).
 //
 // In the program's own thread, the member would stall whenever the program blocks its event loop. In a worker thread,
 // its disk writes would queue behind the program's work in libuv's pool, such as password hashes. Both cause elections.
@@ -10,14 +11,15 @@ import { dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { errorText } from '../../base/index.js'
+import { withoutListenerLimit } from '../../client/index.js'
 import { pause } from '../../env/index.js'
 import { stayAwake, systemClock } from '../../host/index.js'
 import { type Log, WAITING, summarizeLogLine, parseServerLogLine } from './log.js'
-import { type MemberSetup, REMOVED_CODE, SERVING, STOP_MS } from './messages.js'
+import { FINAL_CODES, type MemberSetup, STOP_MS, type Standing } from './messages.js'
 
 /** Pauses before the restarts of a member that keeps failing. After the last one it is given up. */
 const PAUSES_MS = [100, 500, 1000, 2000, 4000]
-/** A member that has served for this long has recovered, so its next failure counts as the first. */
+/** A process that has served or shared for this long has recovered, so its next failure counts as the first. */
 const RECOVERED_MS = 10_000
 /**
  * Variables that are meant for the program, and would misconfigure the member: etcd's flags, Node's options, and the
@@ -26,11 +28,16 @@ const RECOVERED_MS = 10_000
 const NOT_INHERITED = /^(?:ETCD_.*|NODE_OPTIONS|NODE_UNIQUE_ID|NOTIFY_SOCKET|WATCH_REPORT_DEPENDENCIES)$/i
 /** The line of Node's report of an uncaught exception that names it. The stack and Node's version follow. */
 const UNCAUGHT = /^\w*Error\b/
+/**
+ * Failures of a member that has opened its data. It exits with them in order to be started again, and then heals: for
+ * example on an old copy of its disk.
+ */
+const NEEDS_RESTART = /^fatal error; shutting down|found data inconsistency with peers/
 
 interface Exit {
   readonly code: number | null
   readonly reason: string
-  /** Time for which the member has served; undefined if it never did. */
+  /** Time since the member was first usable during this process; undefined if it never was. */
   readonly servedMs: number | undefined
 }
 
@@ -43,12 +50,15 @@ export class MemberProcess {
   readonly #cwd = process.cwd()
   readonly #over = new AbortController()
   #child: ChildProcess | undefined
-  #hasServed = false
+  #differences: Standing['differences']
+  #hasStarted = false
   #waitsFor: string | undefined
   #running: Promise<void> | undefined
 
-  /** @throws Error if the package has been bundled */
+  /** @throws Error if the package has been bundled, or this is Deno */
   constructor(setup: MemberSetup, secrets: readonly string[], log: Log) {
+    if (process.versions['deno'] !== undefined)
+      throw new Error('a member needs Node.js; in Deno, give peers and secret but no address, to use members elsewhere')
     this.#setup = setup
     this.#log = log
     const isInherited = ([name, value = '']: [string, string | undefined]): boolean =>
@@ -58,14 +68,17 @@ export class MemberProcess {
 
   /** Aborts with the reason when no further process will be started. */
   get signal(): AbortSignal {
-    return this.#over.signal
+    return withoutListenerLimit(this.#over.signal)
   }
 
-  /**
-   * Whether the child has ever reported that it serves. Until then, a response on its ports may be another process's.
-   */
-  get hasServed(): boolean {
-    return this.#hasServed
+  /** See `Standing`. */
+  get differences(): Standing['differences'] {
+    return this.#differences
+  }
+
+  /** Notes that a program uses the member. From now on a failed start is repeated, since no caller awaits its error. */
+  markStarted(): void {
+    this.#hasStarted = true
   }
 
   /** The latest reason that the server has logged for waiting during its start. */
@@ -99,9 +112,14 @@ export class MemberProcess {
       const { code, reason, servedMs = 0 } = await this.#run().catch(failedSpawn)
       if (signal.aborted) return
       // Do not restart a removed member: it would rejoin against the will of the operator who removed it.
-      if (code === REMOVED_CODE) throw new Error('the member was removed from its cluster')
+      if (code === FINAL_CODES.removed) throw new Error('the member was removed from its cluster')
+      if (code === FINAL_CODES.otherStore)
+        throw new Error(
+          `another worker has changed whether ${this.#setup.directory} has peers; restart with its options`,
+        )
       // Report a failed first start at once. Causes such as a port or a directory in use do not go away with retries.
-      if (code !== null && !this.#hasServed) throw new Error(`the member cannot start: ${reason}`)
+      if (code !== null && !this.#hasStarted && !NEEDS_RESTART.test(reason))
+        throw new Error(`the member cannot start: ${reason}`)
       if (servedMs >= RECOVERED_MS) failures = 0
       const pauseMs = PAUSES_MS[failures]
       if (pauseMs === undefined) throw new Error(`the member has failed ${failures + 1} times in a row: ${reason}`)
@@ -122,11 +140,11 @@ export class MemberProcess {
       windowsHide: true,
     }))
     let servingSinceMs: number | undefined
-    child.on('message', (message) => {
-      if (message !== SERVING) return
-      this.#hasServed = true
-      servingSinceMs ??= systemClock.monotonicMs()
+    child.on('message', ({ differences }: Standing) => {
+      this.#differences = differences
+      if (differences !== undefined) servingSinceMs ??= systemClock.monotonicMs()
     })
+    child.on('disconnect', () => (this.#differences = undefined))
     // 'close' would never come after `disconnect()`, so wait for the exit and for the end of the log.
     const exited = new Promise<[number | null, NodeJS.Signals | null]>((resolve, reject) => {
       child.on('exit', (...how) => resolve(how)).on('error', reject)
@@ -204,6 +222,6 @@ function entryPath(): string {
   if (found !== undefined) return found
   throw new Error(
     'startMember needs the files of the package quorate, which seems to be bundled into this program; ' +
-      'exclude it, as with esbuild --external:quorate',
+      "exclude it, as with serverExternalPackages: ['quorate'] in Next.js, or esbuild --external:quorate",
   )
 }

@@ -1,12 +1,7 @@
 // Turns the options of `startMember` into the flags and files of an ordinary server.
-//
-//   DATA_DIR/quorate/lock        held by the member's process; all other files change only under it
-//   DATA_DIR/quorate/cluster/    the server's data directory; `single/` without `peers`
-//   DATA_DIR/quorate/tls/        certificates and keys, written anew at each start
-//   DATA_DIR/quorate/tools.sh    variables for etcdctl and quorate's commands
 
 import { existsSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { resolve } from 'node:path'
 import { processMemory } from '../../host/index.js'
 import { MEMORY_BYTES_MIN, optionsToArguments } from '../config/index.js'
 import { OptionRefused } from '../embed/api.js'
@@ -14,6 +9,7 @@ import type { FlagOptions } from '../embed/flag-options.js'
 import { checkedConfig } from '../embed/options.js'
 import type { MemberOptions } from './api.js'
 import type { Certificates } from './certificates.js'
+import { MemberDirectory } from './directory.js'
 import type { MemberSetup } from './messages.js'
 import { type Address, type Topology, clientUrlOf, isLoopback, localHostOf, peerUrlOf } from './topology.js'
 
@@ -33,21 +29,23 @@ export function buildMemberSetup(
   topology: Topology,
   own: Address,
   given: PassedFlags,
-  tls: Certificates,
+  certificates: Certificates,
   warn: (message: string) => void,
 ): MemberSetup {
   const { dataDir, ...passed } = given
   if (typeof dataDir !== 'string' || dataDir === '' || dataDir === ':memory:')
     throw new OptionRefused('dataDir: a member needs a directory that outlasts restarts')
-  const directory = resolve(dataDir, 'quorate')
-  const [single, cluster] = [join(directory, 'single'), join(directory, 'cluster')]
+  const directory = new MemberDirectory(resolve(dataDir, 'quorate'))
+  const { single, cluster, hasBeenInCluster } = directory
   // If `peers` is missing by mistake, this instance must not start alone with an empty store: it would win its own
   // elections, and become a second leader.
-  const wasInCluster = existsSync(cluster)
-  if (topology.isSingle && wasInCluster)
-    throw new OptionRefused(`peers: missing, but ${directory} belongs to a member of a cluster`)
-  const pem = (name: string): string => join(directory, 'tls', `${name}.pem`)
-  const derived = derivedFlags(topology, own, pem)
+  if (topology.isSingle && hasBeenInCluster) {
+    throw new OptionRefused(
+      `peers: missing, but ${directory.path} belongs to a member of a cluster; give its peers, ` +
+        `or move ${cluster} away to start alone, without the cluster's keys`,
+    )
+  }
+  const derived = derivedFlags(topology, own, directory)
   const set = Object.fromEntries(Object.entries(passed).filter(([, value]) => value !== undefined))
   const taken = Object.keys(set).find((name) => name in derived)
   if (taken !== undefined) throw new TypeError(`the option ${taken} follows from address, peers and secret`)
@@ -57,40 +55,35 @@ export function buildMemberSetup(
     // members from rejoining after the secret has changed.
     initialClusterToken: 'quorate-service',
     quorateMemoryLimit: Math.max(MEMORY_BYTES_MIN, Math.floor(processMemory().availableBytes * MEMORY_SHARE)),
+    // A full disk of one member stops the writes of all. Nobody here would know that the alarm waits for an operator.
+    quorateAutoDisarm: true,
     ...(!('autoCompactionMode' in set) && { autoCompactionRetention: RETENTION }),
     ...set,
     ...derived,
     dataDir: topology.isSingle ? single : cluster,
   }
   checkedConfig(flags, passed, NON_FLAG_OPTIONS)
-  if (!topology.isSingle && !wasInCluster && existsSync(single))
+  if (!topology.isSingle && !hasBeenInCluster && existsSync(single))
     warn(`the cluster does not get the keys that were written without peers; they stay in ${single}`)
-  const variables = {
-    ETCDCTL_ENDPOINTS: clientUrlOf({ host: localHostOf(own), port: own.port }),
-    ETCDCTL_CACERT: pem('ca'),
-    ETCDCTL_CERT: pem('client'),
-    ETCDCTL_KEY: pem('client-key'),
-  }
-  const exports = Object.entries(variables).map(([name, text]) => `export ${name}='${text.replaceAll("'", `'\\''`)}'\n`)
+  const settings = Object.fromEntries(Object.entries(set).map(([name, value]) => [name, String(value)]))
+  const peers = topology.peers.map(({ name }) => name).sort()
   return {
     flags: optionsToArguments({ ...flags }),
-    lockPath: join(directory, 'lock'),
-    files: {
-      [pem('ca')]: tls.ca,
-      [pem('client')]: tls.client.cert,
-      [pem('client-key')]: tls.client.key,
-      [pem('server')]: tls.server.cert,
-      [pem('server-key')]: tls.server.key,
-      [join(directory, 'tools.sh')]: exports.join(''),
-    },
+    directory: directory.path,
+    endpoint: clientUrlOf({ host: localHostOf(own), port: own.port }),
+    settings: topology.isSingle ? settings : { ...settings, peers: peers.join() },
+    certificates,
+    hasSecret: topology.hasSecret,
+    knownRemoval: directory.lastRemoval,
   }
 }
 
 function derivedFlags(
   { peers }: Topology,
   own: Address,
-  pem: (name: string) => string,
+  directory: MemberDirectory,
 ): Required<Omit<FlagOptions, keyof MemberOptions>> {
+  const pem = directory.pem.bind(directory)
   // Listen on all interfaces unless the address is loopback. The server cannot bind a host name, and behind NAT the
   // advertised address is not a local one.
   const listening = { host: isLoopback(own.host) ? localHostOf(own) : '0.0.0.0', port: own.port }

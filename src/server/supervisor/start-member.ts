@@ -1,8 +1,10 @@
 // `startMember`: makes the instances of a Node.js service a cluster (docs/node/service.md).
 //
 //   program                                              child process
-//   options -> topology -> certificates -> flags, files  ---- IPC ---->  lock, write the files, run the server
+//   options -> topology -> certificates -> flags, files  ---- IPC ---->  wait for the lock, write files, run the server
 //   client ------------------ gRPC, mutual TLS ----------------------->  this member, or another one
+//
+// Calls with the same directory share the member of the child that holds its lock.
 //
 // Leases are renewed by the client, in the program's own thread: a program that hangs must lose its locks.
 
@@ -18,10 +20,13 @@ import { readOperatorFile } from '../../files/index.js'
 import { lookupWithLibc, stayAwake, systemClock, systemRandom } from '../../host/index.js'
 import { optionsToArguments } from '../config/index.js'
 import type { Member, MemberOptions } from './api.js'
+import type { TlsOptions } from '../../client/api.js'
 import { type Certificates, deriveCertificates } from './certificates.js'
+import { MemberDirectory } from './directory.js'
 import { type Log, logTo } from './log.js'
-import { MemberProcess } from './member-process.js'
+import type { MemberProcess } from './member-process.js'
 import { NON_FLAG_OPTIONS, buildMemberSetup } from './member-setup.js'
+import { type ProcessShare, shareProcess } from './shared-process.js'
 import { type Topology, clientUrlOf, localHostOf, topologyOf } from './topology.js'
 import { OTHER_SECRET, type ReadinessProblem, WaitReport, probeReadiness } from './waiting.js'
 
@@ -49,35 +54,49 @@ export async function startMember(options: MemberOptions): Promise<Member> {
     secrets,
     own ? [...new Set([own.host.replace(/\.$/, ''), localHostOf(own)])] : [],
   )
-  const child = own && new MemberProcess(buildMemberSetup(topology, own, flags, tls, warn), secrets, log)
+  const setup = own && buildMemberSetup(topology, own, flags, tls, warn)
   signal?.throwIfAborted()
-  warnOfTopology(topology, { address, secret }, warn)
+  const share = setup && shareProcess(setup, secrets, log)
+  const child = share?.process
+  warnOfTopology(topology, options, warn)
+  /**
+   * Returns the directory if the client has to use its certificates. A single member may have drawn its own secret, and
+   * that of another worker may not accept the first secret of this call. Otherwise the client avoids the files, so that
+   * it can fail over while the disk hangs.
+   */
+  const filesIn = (): MemberDirectory | undefined =>
+    setup && (topology.isSingle || child?.differences?.includes('secret'))
+      ? new MemberDirectory(setup.directory)
+      : undefined
   const release = stayAwake()
-  child?.open()
   try {
     const client = await withCombinedSignal([signal, child?.signal], async (over) => {
-      await untilServed(topology, tls, child, log, over)
-      return connectTo(topology, tls, over)
+      await untilServed(topology, tls, () => filesIn()?.certificates() ?? tls, child, log, over)
+      child?.markStarted()
+      const names = child?.differences?.join(', ')
+      if (names) warn(`the member of another worker is shared, and has other options until that one stops: ${names}`)
+      return connectTo(topology, tlsOptionsOf(tls, filesIn()), over)
     })
-    return memberOf(client, child, topology, log)
+    return memberOf(client, share, topology, log)
   } catch (error) {
-    await child?.close(error)
+    await share?.release(error)
     throw error
   } finally {
     release()
   }
 }
 
-function warnOfTopology(
-  { peers, isSingle }: Topology,
-  { address, secret }: MemberOptions,
-  warn: (message: string) => void,
-): void {
+function warnOfTopology({ peers, isSingle }: Topology, options: MemberOptions, warn: (message: string) => void): void {
+  const { address, secret } = options
   if (peers.length === 2) warn('two members both have to run; list three in peers to outlast the loss of one')
   // A remote address or a secret suggests that `peers` is missing by mistake. This instance would then become a leader
   // beside that of the real cluster.
   const isRemote = !!address && !/^(?:localhost|127\.0\.0\.1)(?::|$)/.test(address)
-  if (isSingle && (isRemote || secret))
+  // So does `peers: process.env.PEERS` without that variable. Only development is meant to run like that.
+  const isUnset = 'peers' in options && process.env['NODE_ENV'] === 'production'
+  if (isSingle && isUnset)
+    warn('peers is undefined, so this machine leads alone; set its variable, or leave the option out for one machine')
+  else if (isSingle && (isRemote || secret))
     warn('without peers, this member is alone on loopback, and shares nothing with other instances')
 }
 
@@ -88,6 +107,7 @@ function warnOfTopology(
 async function untilServed(
   { own, peers }: Topology,
   tls: Certificates,
+  localTls: () => Certificates,
   child: MemberProcess | undefined,
   log: Log,
   signal: AbortSignal,
@@ -102,7 +122,12 @@ async function untilServed(
       // Only an instance without a member gives up here. A member keeps waiting, since the others may have the wrong
       // secret.
       if (problems.every((problem) => problem === OTHER_SECRET)) throw new Error('secret: all members have another one')
-    } else if (child?.hasServed && (await probeReadiness({ ...own, host: localHostOf(own) }, tls)) === undefined) return
+    } else if (child?.differences !== undefined) {
+      const standing = child.differences
+      const problem = await probeReadiness({ ...own, host: localHostOf(own) }, localTls())
+      // If the standing has changed meanwhile, the response may have come from a member that this call cannot share.
+      if (problem === undefined && child.differences === standing) return
+    }
     if (report.isDue(systemClock.monotonicMs())) {
       problems ??= await problemsOfOthers()
       report.tell(others, problems, child?.waitsFor, systemClock.monotonicMs())
@@ -111,7 +136,12 @@ async function untilServed(
   }
 }
 
-async function connectTo({ own, peers }: Topology, { ca, client }: Certificates, signal: AbortSignal) {
+const tlsOptionsOf = ({ ca, client }: Certificates, files: MemberDirectory | undefined): TlsOptions =>
+  files === undefined
+    ? { ca, ...client }
+    : { caFile: files.pem('ca'), certFile: files.pem('client'), keyFile: files.pem('client-key') }
+
+async function connectTo({ own, peers }: Topology, tls: TlsOptions, signal: AbortSignal) {
   const others = peers.filter(({ name }) => name !== own?.name).map(clientUrlOf)
   // Rotate the list at random, so that instances without a member do not all connect to the same one.
   others.push(...others.splice(0, systemRandom.below(peers.length)))
@@ -120,30 +150,33 @@ async function connectTo({ own, peers }: Topology, { ca, client }: Certificates,
   // `isDirect` ignores any HTTP proxy, as the members do among themselves. A proxy to the internet would break the
   // client only later, when it fails over to another member.
   const env = { ...host, lookup: lookupWithLibc, prefersFirst: own !== undefined, isDirect: true }
-  const connected = await connectWith(env, { endpoints, tls: { ca, ...client } })
+  const connected = await connectWith(env, { endpoints, tls })
   if (signal.aborted) await connected.close()
   signal.throwIfAborted()
   return connected
 }
 
-function memberOf(client: LinkedClient, child: MemberProcess | undefined, { peers }: Topology, log: Log): Member {
+function memberOf(client: LinkedClient, share: ProcessShare | undefined, { peers }: Topology, log: Log): Member {
+  const child = share?.process
   const over = new AbortController()
   let closing: Promise<void> | undefined
-  child?.signal.addEventListener('abort', () => {
-    const error = child.signal.reason as Error
+  const onEnded = (): void => {
+    const error = child?.signal.reason as Error
     if (closing !== undefined) return
     log({ level: 'error', message: 'the member has stopped for good', fields: { error: error.message } })
     over.abort(error)
     // Close the client if there is no other member. Its live maps would stay stale, and its locks wait for ever.
     if (peers.length === 1) void client.close()
-  })
+  }
+  child?.signal.addEventListener('abort', onEnded)
   const stop = async (graceMs: number | undefined): Promise<void> => {
     const reason = new EtcdError('CANCELLED', 'the member is closed')
     try {
       // Close the client before the member: resigning needs a quorum, which may depend on this member.
       await client.closeWithin({ revokeLeases: true, graceMs }, REVOKE_MS)
     } finally {
-      await child?.close(reason)
+      child?.signal.removeEventListener('abort', onEnded)
+      await share?.release(reason)
       over.abort(reason)
     }
   }

@@ -29,6 +29,8 @@ export interface Topology {
   /** True if the option `peers` was not given, so that the member runs alone. */
   readonly isSingle: boolean
   readonly secrets: readonly [string, ...string[]]
+  /** False if none was given, so that `secrets` has a random one. */
+  readonly hasSecret: boolean
 }
 
 export const clientUrlOf = ({ host, port }: Omit<Address, 'name'>): string => `https://${joinHostPort(host, port)}`
@@ -54,6 +56,7 @@ export function topologyOf({ address, peers, secret }: Pick<MemberOptions, 'addr
       peers: [single],
       isSingle: true,
       secrets: [first ?? randomBytes(32).toString('hex'), ...others],
+      hasSecret: first !== undefined,
     }
   }
   const listed = listOf('peers', peers)
@@ -65,7 +68,7 @@ export function topologyOf({ address, peers, secret }: Pick<MemberOptions, 'addr
   const all = listed.map((each) => addressOf('peers', each))
   checkPeers(all, own)
   if (first === undefined) throw new OptionRefused(`secret: all instances need the same one; ${MAKE_SECRET}`)
-  return { own, peers: all, isSingle: false, secrets: [first, ...others] }
+  return { own, peers: all, isSingle: false, secrets: [first, ...others], hasSecret: true }
 }
 
 function checkPeers(peers: readonly Address[], own: Address | undefined): void {

@@ -14,6 +14,10 @@ const REPEAT_MS = 30_000
 const REFUSED_US = /^(?:ECONNRESET|EPIPE|ERR_SSL_.*ALERT.*)$/
 const UNKNOWN_CA = /unknown authority|unable to (?:verify|get)|self-signed/
 
+/** The leader does not promote a new member while that needs the vote of one that is down. */
+const NEEDS_ABSENT = /must be connected for/
+const REMOVE_FIRST = 'if one of these is gone for good, remove it first, with `quorate member remove ID`'
+
 const NOT_READY = 'is not ready'
 export const OTHER_SECRET = 'has another secret'
 
@@ -25,9 +29,12 @@ export async function probeReadiness(
   address: Omit<Address, 'name'>,
   { ca, client }: Certificates,
 ): Promise<ReadinessProblem> {
+  const get = (path: string) => getFromMember(clientUrlOf(address), path, PROBE_MS, { ca, ...client })
   try {
-    const { status } = await getFromMember(clientUrlOf(address), '/readyz', PROBE_MS, { ca, ...client })
-    return status === 200 ? undefined : NOT_READY
+    // Without a quorum, `/readyz` responds only after the probe has given up. So a quick page shows first that it runs.
+    await get('/version')
+    const response = await get('/readyz').catch(() => undefined)
+    return response?.status === 200 ? undefined : NOT_READY
   } catch (error) {
     if (UNKNOWN_CA.test(errorText(error))) return OTHER_SECRET
     if (REFUSED_US.test(errorCode(error) ?? ''))
@@ -67,7 +74,8 @@ export class WaitReport {
     const missing = peers.flatMap(({ name }, i) =>
       (problems[i] ?? NOT_READY) === NOT_READY ? [] : `${name} ${problems[i]}`,
     )
-    const reason = missing.join('; ') || (waitsFor ?? 'the members are starting, or have no quorum')
+    const blocked = waitsFor !== undefined && NEEDS_ABSENT.test(waitsFor) ? [waitsFor, REMOVE_FIRST] : []
+    const reason = [...missing, ...blocked].join('; ') || (waitsFor ?? 'the members are starting, or have no quorum')
     if (reason === this.#last && nowMs - this.#lastMs < REPEAT_MS) return
     this.#last = reason
     this.#lastMs = nowMs

@@ -1,7 +1,7 @@
 // Runs the server for the program that has started this process (src/server/supervisor/member-process.ts).
 
 import { once } from 'node:events'
-import { type MemberSetup, REMOVED_CODE, SERVING, STOP_MS } from '../../server/supervisor/messages.js'
+import { FINAL_CODES, type MemberSetup, STOP_MS, type Standing } from '../../server/supervisor/messages.js'
 import { ignoreSignals } from './signals.js'
 
 /**
@@ -22,21 +22,28 @@ export async function serveParent(): Promise<void> {
     setTimeout(() => process.kill(process.pid, 'SIGKILL'), STOP_MS)
     stop()
   })
-  // A successful exit that the parent did not ask for means that the member was removed. Report that to the parent with
-  // a special exit code.
-  process.on('exit', (code) => {
-    if (code === 0 && process.connected) process.exitCode = REMOVED_CODE
-  })
   // The parent may have died while this process was loading.
   if (!process.connected) stop()
   const [setup] = (await once(process, 'message')) as [MemberSetup]
   const { claimDirectory, serve } = await import('./serve.js')
-  await claimDirectory(setup, STOP_MS + 2000)
+  const claim = await claimDirectory(setup, tell)
+  if ('exitCode' in claim) process.exit(claim.exitCode)
+  // A successful exit that the parent did not ask for means that the member was removed. The other workers must find
+  // that recorded when they get the lock.
+  process.on('exit', (code) => {
+    if (code !== 0 || !process.connected) return
+    process.exitCode = FINAL_CODES.removed
+    claim.recordRemoval()
+  })
   await serve(setup.flags, (logger, shutdown) => {
     stop = () => {
       logger.info('the program has ended or closed its member; shutting down')
       void shutdown().finally(() => process.exit(0))
     }
   })
-  if (process.connected) process.send(SERVING, () => undefined)
+  tell({ differences: [] })
+}
+
+function tell(standing: Standing): void {
+  if (process.connected) process.send?.(standing, () => undefined)
 }

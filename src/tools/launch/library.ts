@@ -11,6 +11,9 @@ type Start = (...options: readonly unknown[]) => Promise<unknown>
 
 /** Delay between a server's start and saving the code cache, so that the cache includes the code of the first calls. */
 const KEEP_AFTER_MS = 50
+const BUNDLED =
+  'the native code of the package quorate cannot be loaded, since the package seems to be bundled into this program; ' +
+  "exclude it, as with serverExternalPackages: ['quorate'] in Next.js, or esbuild --external:quorate"
 
 /**
  * Loads library.cjs from the bundle's `directory`, with a code cache. Falls back to `plainly`, an ordinary import,
@@ -22,16 +25,18 @@ export const loadLibrary = (
   plainly: () => Library,
   env: NodeJS.ProcessEnv = process.env,
 ): Library => {
+  const path = join(directory, 'library.cjs')
+  const isBundled = !existsSync(path)
   try {
-    const path = join(directory, 'library.cjs')
-    if (!isOwnRealm() || !existsSync(path)) return plainly()
+    if (!isOwnRealm() || isBundled) return plainly()
     // Cache only the functions that run. Compiling all would slow the first start, which is often the only one, and
     // would change a V8 flag of the host program.
     const { exports, keep } = loadScript(path, 'used', env)
     return keep === undefined ? exports : keeping(exports, keep)
   } catch (error) {
     const problem = platformProblem(error)
-    throw problem === undefined ? error : new Error(problem, { cause: error })
+    // A bundler leaves the native code behind. Installing the packages again would not help then.
+    throw problem === undefined ? error : new Error(isBundled ? BUNDLED : problem, { cause: error })
   }
 }
 

@@ -1,0 +1,167 @@
+// The directory of a member, through which the workers of a machine share it.
+//
+//   DATA_DIR/quorate/lock            held by the process that runs the member; all other files change only under it
+//   DATA_DIR/quorate/cluster/        the server's data directory; `single/` without `peers`
+//   DATA_DIR/quorate/tls/            certificates and keys
+//   DATA_DIR/quorate/tools.sh        variables for etcdctl and quorate's commands
+//   DATA_DIR/quorate/settings.json   the options of the member; missing after 0.10.0, or if the disk was full
+//   DATA_DIR/quorate/pid             the process that has last taken the lock; may be missing too
+//   DATA_DIR/quorate/removed         empty; its time is that of the member's last removal from its cluster
+//
+// The calls are synchronous: the files are tiny, and a waiting process reads some of them many times a second.
+
+import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { isDiskFull } from '../../env/index.js'
+import { type Certificates, areUsable, identityOf } from './certificates.js'
+import type { MemberSetup, Settings } from './messages.js'
+
+type Pem = 'ca' | 'client' | 'client-key' | 'server' | 'server-key'
+
+/** The texts that describe the member of a directory; empty for a file that is missing. */
+export type Description = Readonly<Record<'settings' | 'tools' | 'ca' | 'server', string>>
+
+/** How the member of a directory relates to a setup. */
+export type Fit = { readonly differences: readonly string[] } | 'other store' | 'other member'
+
+export class MemberDirectory {
+  readonly path: string
+  readonly lock: string
+  readonly single: string
+  readonly cluster: string
+  readonly #tools: string
+  readonly #settings: string
+  readonly #pid: string
+  readonly #removed: string
+
+  constructor(path: string) {
+    this.path = path
+    this.lock = join(path, 'lock')
+    this.single = join(path, 'single')
+    this.cluster = join(path, 'cluster')
+    this.#tools = join(path, 'tools.sh')
+    this.#settings = join(path, 'settings.json')
+    this.#pid = join(path, 'pid')
+    this.#removed = join(path, 'removed')
+  }
+
+  pem(name: Pem): string {
+    return join(this.path, 'tls', `${name}.pem`)
+  }
+
+  /** Whether its member has a log, or has seen its cluster. One that only waited for its peers has neither. */
+  get hasBeenInCluster(): boolean {
+    const [record, log] = [join(this.cluster, 'member/cluster.json'), join(this.cluster, 'member/wal')]
+    return existsSync(record) || (existsSync(log) && readdirSync(log).some((name) => name.endsWith('.wal')))
+  }
+
+  /** ID of the process that has last taken the lock, if that still exists. It is only a hint, as IDs are reused. */
+  get holder(): number | undefined {
+    const pid = Number(read(this.#pid))
+    try {
+      return pid > 0 && process.kill(pid, 0) ? pid : undefined
+    } catch {
+      return undefined
+    }
+  }
+
+  get lastRemoval(): number | undefined {
+    return existsSync(this.#removed) ? statSync(this.#removed).mtimeMs : undefined
+  }
+
+  /** The file is empty, so that a full disk takes it too. */
+  recordRemoval(): void {
+    writeFileSync(this.#removed, '', { mode: 0o600 })
+  }
+
+  certificates(): Certificates {
+    const pair = (name: 'client' | 'server') => ({ cert: read(this.pem(name)), key: read(this.pem(`${name}-key`)) })
+    return { ca: read(this.pem('ca')), client: pair('client'), server: pair('server') }
+  }
+
+  describe(): Description {
+    const [ca, server] = [read(this.pem('ca')), read(this.pem('server'))]
+    return { settings: read(this.#settings), tools: read(this.#tools), ca, server }
+  }
+
+  /** A setup may share a member that has the same store and address, and accepts one of its secrets. */
+  fit(found: Description, { settings, endpoint, certificates, hasSecret }: MemberSetup): Fit {
+    const theirs = settingsIn(found.settings)
+    // 0.10.0 records no settings, but never runs a single member beside the directory of a cluster.
+    const isInCluster = theirs === undefined ? existsSync(this.cluster) : 'peers' in theirs
+    if (isInCluster !== 'peers' in settings) return 'other store'
+    const [running, own] = [identityOf(found.ca, found.server), identityOf(certificates.ca, certificates.server.cert)]
+    if (running?.hosts !== own?.hosts || !found.tools.includes(`'${endpoint}'`)) return 'other member'
+    if (hasSecret && !running!.cas.some((ca) => own!.cas.includes(ca))) return 'other member'
+    const names = theirs === undefined ? [] : Object.keys({ ...theirs, ...settings })
+    const differences = names.filter((name) => theirs?.[name] !== settings[name])
+    return {
+      differences: hasSecret && running!.cas.join() !== own!.cas.join() ? [...differences, 'secret'] : differences,
+    }
+  }
+
+  /**
+   * Writes the files for a start; call it under the lock. It keeps those that are still right, because a member has to
+   * start on a full disk, and because other workers and tools use the certificates.
+   */
+  prepare({ settings, endpoint, certificates, hasSecret }: MemberSetup): void {
+    const variables = {
+      ETCDCTL_ENDPOINTS: endpoint,
+      ETCDCTL_CACERT: this.pem('ca'),
+      ETCDCTL_CERT: this.pem('client'),
+      ETCDCTL_KEY: this.pem('client-key'),
+    }
+    const lines = Object.entries(variables).map(([name, text]) => `export ${name}='${text.replaceAll("'", `'\\''`)}'\n`)
+    const found = this.certificates()
+    const { ca, client, server } = areUsable(found, certificates, hasSecret) ? found : certificates
+    replace({
+      [this.pem('ca')]: ca,
+      [this.pem('client')]: client.cert,
+      [this.pem('client-key')]: client.key,
+      [this.pem('server')]: server.cert,
+      [this.pem('server-key')]: server.key,
+      [this.#tools]: lines.join(''),
+    })
+    // Only waiting workers read these, and they manage without. The ID comes last: it tells them to read the others.
+    const notes = { [this.#settings]: `${JSON.stringify(settings)}\n`, [this.#pid]: `${process.pid}\n` }
+    for (const [path, text] of Object.entries(notes)) {
+      try {
+        replace({ [path]: text })
+      } catch (error) {
+        if (!isDiskFull(error)) throw error
+        rmSync(path, { force: true })
+      }
+    }
+  }
+}
+
+function read(path: string): string {
+  try {
+    return readFileSync(path, 'utf8')
+  } catch {
+    // The next holder of the lock writes the file, or reports why it cannot.
+    return ''
+  }
+}
+
+function settingsIn(text: string): Settings | undefined {
+  try {
+    const found: unknown = JSON.parse(text)
+    return typeof found === 'object' && found !== null ? (found as Settings) : undefined
+  } catch {
+    return undefined
+  }
+}
+
+/**
+ * Replaces the files that differ. Each changes atomically, since others may be reading it. All are written before the
+ * first is renamed, so that a full disk does not part a certificate from its key.
+ */
+function replace(files: Readonly<Record<string, string>>): void {
+  const changed = Object.entries(files).filter(([path, text]) => read(path) !== text)
+  for (const [path, text] of changed) {
+    mkdirSync(dirname(path), { recursive: true, mode: 0o700 })
+    writeFileSync(`${path}.new`, text, { mode: 0o600 })
+  }
+  for (const [path] of changed) renameSync(`${path}.new`, path)
+}
