@@ -5,6 +5,9 @@
 // The program that leads writes a fenced record every 100 ms. It is stopped with SIGTERM, killed alone, or killed with
 // its member, while that member follows or leads in Raft. Each figure is the time from the signal to the first record
 // of another program. Memory is that of a new cluster that has had no calls for 30 s. It needs Linux.
+//
+// The last table is for four workers that share a single member. The one that runs it ends, while another one writes.
+// The figure is the longest time between two records, which includes the writer's own 100 ms.
 import { setTimeout as delay } from 'node:timers/promises'
 import { Fleet, thisNode } from '../dist-test/test/integration/service/fleet.js'
 import { installed } from '../dist-test/test/integration/service/installed.js'
@@ -27,10 +30,10 @@ const ENDS = {
 const workbench = new Workbench()
 const platform = thisNode(workbench, installed(workbench))
 
-async function withFleet(settings, measure) {
+async function withFleet(settings, measure, size = 3) {
   const fleet = new Fleet(workbench, platform, settings)
   try {
-    await fleet.start(...(await fleet.addPeers(3)))
+    await fleet.start(...(await fleet.addPeers(size)))
     return await measure(fleet)
   } finally {
     await fleet.close()
@@ -59,6 +62,29 @@ async function failovers(fleet) {
   return figures
 }
 
+async function pauseMs(fleet, end) {
+  const [owner] = fleet.running
+  fleet.options = { ...fleet.options, isIdle: false }
+  await fleet.start(0, 0, 0)
+  const times = () => fleet.runs.flatMap((worker) => worker.events('wrote').map(({ atMs }) => atMs))
+  await waitFor('first record', () => times().length > 0)
+  await delay(sized(2000, 0))
+  const count = times().length
+  await end(owner)
+  await owner.membersGone()
+  const goneMs = Date.now()
+  await waitFor('next record', () => times().some((atMs) => atMs > goneMs), { intervalMs: 100 })
+  const sorted = times().sort((a, b) => a - b)
+  return Math.max(...sorted.slice(count).map((atMs, i) => atMs - sorted[count + i - 1]))
+}
+
+async function pauses() {
+  const figures = {}
+  for (const [name, end] of Object.entries(ENDS))
+    figures[name] = [await withFleet({ isIdle: true }, (fleet) => pauseMs(fleet, end), 1)]
+  return figures
+}
+
 async function memory({ running }) {
   await delay(IDLE_MS)
   const mibOf = (pids) => ['rssMib', 'ownMib'].map((name) => median(pids.map((pid) => memoryOf(pid)[name])))
@@ -74,6 +100,7 @@ await compare({
   setups: [
     { title: 'Next leader, ms: the member follows / leads', run: () => withFleet({ ttl: options.ttl }, failovers) },
     { title: 'Idle, MiB: resident / not backed by files', run: () => withFleet({ isIdle: true }, memory) },
+    { title: 'Pause of workers whose member changes hands, ms', run: pauses },
   ],
   measure: ({ run }) => run(),
 })

@@ -18,9 +18,9 @@ const FILES = {
   'member.js': example('docs/node/service.md', 'import { startMember }'),
   'stop.js': example('docs/node/service.md', 'import { once }'),
   'settings.js': example('docs/node/service.md', 'import { client }'),
-  'cron.js': example('docs/node/service.md', 'import cron'),
+  'cron.js': example('docs/node/service.md', 'import { randomUUID }'),
   'lead.js': example('docs/node/service.md', 'import { setTimeout'),
-  'app.js': ['stop', 'settings', 'cron', 'lead'].map((name) => `await import('./${name}.js')\n`).join(''),
+  'app.js': ['stop', 'settings', 'lead'].map((name) => `await import('./${name}.js')\n`).join(''),
   'package.json': '{ "type": "module" }',
 }
 const tools = example('docs/node/service.md', '. "$DATA_DIR')
@@ -175,11 +175,11 @@ t.test('after all disks are lost, the service continues from its backup', async 
 t.test("the README's lines elect a leader", async (t) => {
   const workbench = new Workbench(t)
   const cwd = project(workbench)
-  const text = readme.replace("'/data'", "'data'").replace(", 'web-1.web', 'web-2.web'", '')
+  const text = readme.replace("'data'", `$&, address: '${await freeAddress()}'`)
   const close = "process.once('SIGTERM', () => member.close())\n"
-  writeFileSync(join(cwd, 'readme.js'), close + text.replaceAll('web-0.web', await freeAddress()))
-  const app = workbench.spawn(process.execPath, ['readme.js'], { cwd, env: { ...cleanEnvironment(), CLUSTER_SECRET } })
+  writeFileSync(join(cwd, 'readme.js'), close + text)
+  const app = workbench.spawn(process.execPath, ['readme.js'], { cwd, env: cleanEnvironment() })
   await waitFor('output', () => app.stdout.includes('\n'), { detail: () => app.stderr })
-  t.equal(app.stdout, 'this instance leads\n')
+  t.equal(app.stdout, 'this worker leads\n')
   t.same(await app.terminate(), CLEAN_EXIT, app.stderr)
 })

@@ -4,7 +4,7 @@
 //   DATA_DIR/quorate/cluster/        the server's data directory; `single/` without `peers`
 //   DATA_DIR/quorate/tls/            certificates and keys
 //   DATA_DIR/quorate/tools.sh        variables for etcdctl and quorate's commands
-//   DATA_DIR/quorate/settings.json   the options of the member; missing after 0.10.0, or if the disk was full
+//   DATA_DIR/quorate/settings        the options of the member, as JSON; missing after 0.10.0, or if the disk was full
 //   DATA_DIR/quorate/pid             the process that has last taken the lock; may be missing too
 //   DATA_DIR/quorate/removed         empty; its time is that of the member's last removal from its cluster
 //
@@ -40,7 +40,7 @@ export class MemberDirectory {
     this.single = join(path, 'single')
     this.cluster = join(path, 'cluster')
     this.#tools = join(path, 'tools.sh')
-    this.#settings = join(path, 'settings.json')
+    this.#settings = join(path, 'settings')
     this.#pid = join(path, 'pid')
     this.#removed = join(path, 'removed')
   }
@@ -69,9 +69,9 @@ export class MemberDirectory {
     return existsSync(this.#removed) ? statSync(this.#removed).mtimeMs : undefined
   }
 
-  /** The file is empty, so that a full disk takes it too. */
+  /** The file is empty, so that most full disks take it too. */
   recordRemoval(): void {
-    writeFileSync(this.#removed, '', { mode: 0o600 })
+    removeIfFull(this.#removed, () => writeFileSync(this.#removed, '', { mode: 0o600 }))
   }
 
   certificates(): Certificates {
@@ -122,16 +122,20 @@ export class MemberDirectory {
       [this.pem('server-key')]: server.key,
       [this.#tools]: lines.join(''),
     })
-    // Only waiting workers read these, and they manage without. The ID comes last: it tells them to read the others.
-    const notes = { [this.#settings]: `${JSON.stringify(settings)}\n`, [this.#pid]: `${process.pid}\n` }
-    for (const [path, text] of Object.entries(notes)) {
-      try {
-        replace({ [path]: text })
-      } catch (error) {
-        if (!isDiskFull(error)) throw error
-        rmSync(path, { force: true })
-      }
-    }
+    // Only waiting workers read these, and they manage without. The ID comes last: it tells them to read the others. It
+    // is written in place, since Windows cannot replace a file at the moment when one of them reads it.
+    removeIfFull(this.#settings, () => replace({ [this.#settings]: `${JSON.stringify(settings)}\n` }))
+    removeIfFull(this.#pid, () => writeFileSync(this.#pid, `${process.pid}\n`, { mode: 0o600 }))
+  }
+}
+
+/** Runs `write`. On a full disk, removes the file instead of leaving it outdated. */
+function removeIfFull(path: string, write: () => void): void {
+  try {
+    write()
+  } catch (error) {
+    if (!isDiskFull(error)) throw error
+    rmSync(path, { force: true })
   }
 }
 

@@ -21,6 +21,41 @@ t.test('pino and console both get the message and the fields', async (t) => {
   throws(t, () => logTo('debug' as never), { name: 'TypeError' })
 })
 
+t.test("a logger like Nest's gets one text, at its own names for the levels", async (t) => {
+  const calls: unknown[][] = []
+  const method =
+    (name: string) =>
+    (message: unknown, ...others: unknown[]) =>
+      void calls.push([name, message, ...others])
+  const log = logTo({ log: method('log'), warn: method('warn'), error: method('error') })
+  for (const level of ['debug', 'info', 'warn', 'fatal'] as const) log({ ...LINE, level })
+  t.same(
+    calls,
+    ['log', 'warn', 'error'].map((name) => [name, 'quorate: 100%s full: no\nspace']),
+  )
+})
+
+t.test('a warning of the server stays one only if the author of a service can act on it', async (t) => {
+  const shown = (msg: string, fields = {}, level = 'warn'): string | undefined => {
+    const line = parseServerLogLine(JSON.stringify({ level, msg, ...fields }))
+    return line.level === 'info' ? undefined : summarizeLogLine(line)
+  }
+  for (const msg of ['request stats', 'apply request took too long', 'rejected connection', 'any future diagnostic'])
+    t.equal(shown(msg), undefined, msg)
+  t.equal(shown('something new', { remedy: 'do this' }), 'something new; do this')
+  t.equal(shown('something new', {}, 'error'), 'something new')
+  t.equal(shown('the data of this member is corrupt'), 'the data of this member is corrupt')
+  t.match(shown('slow fdatasync'), /disk of dataDir/)
+  t.equal(
+    shown('the disk is low', { remedy: 'disarm the alarm' }, 'error'),
+    'the disk is low; free space on the disk of dataDir',
+  )
+  t.equal(
+    shown('waiting', { task: 'end the alarm NOSPACE', why: 'member 1 has no room' }),
+    'writes are refused until every member has space: member 1 has no room',
+  )
+})
+
 t.test('by default each warning goes to standard error once, as one line', async (t) => {
   const written = t.capture(process.stderr, 'write', () => true)
   const log = logTo(undefined)

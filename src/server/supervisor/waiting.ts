@@ -4,7 +4,7 @@ import { errorCode, errorText } from '../../base/index.js'
 import { getFromMember } from '../../net/index.js'
 import type { Certificates } from './certificates.js'
 import type { Log } from './log.js'
-import { type Address, clientUrlOf } from './topology.js'
+import { type Address, clientUrlOf, peerUrlOf } from './topology.js'
 
 const PROBE_MS = 2000
 /** Time before a wait is first reported. Shorter waits are normal when instances start together. */
@@ -29,17 +29,20 @@ export async function probeReadiness(
   address: Omit<Address, 'name'>,
   { ca, client }: Certificates,
 ): Promise<ReadinessProblem> {
-  const get = (path: string) => getFromMember(clientUrlOf(address), path, PROBE_MS, { ca, ...client })
+  const get = (url: string, path: string) => getFromMember(url, path, PROBE_MS, { ca, ...client })
   try {
-    // Without a quorum, `/readyz` responds only after the probe has given up. So a quick page shows first that it runs.
-    await get('/version')
-    const response = await get('/readyz').catch(() => undefined)
-    return response?.status === 200 ? undefined : NOT_READY
+    const { status } = await get(clientUrlOf(address), '/readyz')
+    return status === 200 ? undefined : NOT_READY
   } catch (error) {
     if (UNKNOWN_CA.test(errorText(error))) return OTHER_SECRET
     if (REFUSED_US.test(errorCode(error) ?? ''))
       return 'closes the connection; it may lack the first secret of this instance'
-    return `is not reachable (${errorText(error)})`
+    // Without a quorum, `/readyz` takes longer than the probe, and a member that has just started responds only to its
+    // peers. Calling it unreachable would send the reader to the firewall.
+    return Promise.any([clientUrlOf(address), peerUrlOf(address)].map((url) => get(url, '/version'))).then(
+      () => NOT_READY,
+      () => `is not reachable (${errorText(error)})`,
+    )
   }
 }
 

@@ -150,6 +150,20 @@ startMember({ dataDir: 'data' }).catch((error) => console.log(error instanceof E
   t.notOk(existsSync(join(directory, 'data')))
 })
 
+t.test('a bundle that has lost the native code, as under Next.js, is told of the bundling', async (t) => {
+  const directory = new Workbench(t).directory()
+  await build({
+    stdin: { contents: "require('./bundle/index.cjs')", resolveDir: repositoryRoot },
+    bundle: true,
+    platform: 'node',
+    external: ['*.node', '@node-rs/*-gnu', '@node-rs/*-musl', '@node-rs/*-msvc', '@node-rs/*-darwin*', 'classic-level'],
+    outfile: join(directory, 'out.cjs'),
+    logLevel: 'error',
+  })
+  const printed = await node(directory, 'out.cjs').catch(String)
+  t.match(printed, /^Error: the native code .* bundled .*serverExternalPackages: \['quorate'\]/m)
+})
+
 t.test('`startMember` names a file that is missing in its package', async (t) => {
   const directory = new Workbench(t).directory()
   symlinkSync(join(repositoryRoot, 'node_modules'), join(directory, 'node_modules'))

@@ -2,6 +2,7 @@
 import { execFile } from 'node:child_process'
 import { cpSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import t from 'tap'
 import { startEtcd } from '#src/index.js'
@@ -9,6 +10,7 @@ import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js
 import { cleanEnvironment } from '../../support/child.js'
 import { missing, mustFindTool, repositoryRoot } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
+import { scene, secret } from '../service/scene.js'
 
 const run = promisify(execFile)
 
@@ -62,3 +64,18 @@ for (const [name, args] of Object.entries(RUNTIMES)) {
     })
   }
 }
+
+t.test('deno is told that it cannot run a member, and can use one', { skip: missing('deno') }, async (t) => {
+  const { workbench, start, peers } = await scene(t)
+  await (await start()).client.put('a', 'shared')
+  const cwd = workbench.directory()
+  const program = `import { startMember } from '${pathToFileURL(join(repositoryRoot, 'bundle/index.js')).href}'
+await startMember({ dataDir: 'data' }).catch((error) => console.log(error.message))
+const member = await startMember(${JSON.stringify({ peers, secret })})
+console.log((await member.client.get('a')).value)
+await member.close()`
+  writeFileSync(join(cwd, 'main.mjs'), program)
+  const env = { ...cleanEnvironment(), HOME: cwd, DENO_DIR: cwd, DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' }
+  const { stdout } = await run(mustFindTool('deno'), [...RUNTIMES.deno, 'main.mjs'], { cwd, env, timeout: 60_000 })
+  t.match(stdout, /^a member needs Node\.js; .*\nshared\n$/)
+})

@@ -13,33 +13,11 @@ import {
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { type ConnectionOptions, connect as connectTls } from 'node:tls'
-import t, { type Test } from 'tap'
-import { type LogLine, type Member, type MemberOptions, startMember } from '#src/index.js'
+import t from 'tap'
+import { type LogLine, type MemberOptions, startMember } from '#src/index.js'
 import { matches, rejects } from '#support/match.js'
-import { freePortPair } from '../../support/ports.js'
 import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-
-const secret = 's'.repeat(32)
-const NOT_LINUX = process.platform !== 'linux' && 'reads /proc'
-
-async function scene(t: Test, size = 1) {
-  const workbench = new Workbench(t)
-  const ports = await Promise.all(Array.from({ length: size }, freePortPair))
-  const peers = ports.map((port) => `127.0.0.1:${port}`)
-  const dataDirs = peers.map(() => workbench.directory())
-  const lines: LogLine[] = []
-  const logger = (line: LogLine): void => void lines.push(line)
-  const start = async (options: MemberOptions = {}, i = 0): Promise<Member> =>
-    workbench.own(await startMember({ dataDir: dataDirs[i], address: peers[i], peers, secret, logger, ...options }))
-  const warnings = (): string[] =>
-    lines.filter(({ level }) => level !== 'info').map(({ message, fields }) => `${message} ${JSON.stringify(fields)}`)
-  return { workbench, ports, peers, dataDirs, lines, start, warnings }
-}
-
-/** The members of this process, oldest first. */
-const children = (): number[] =>
-  readFileSync(`/proc/${process.pid}/task/${process.pid}/children`, 'utf8').split(' ').filter(Boolean).map(Number)
+import { NOT_LINUX, children, scene, secret } from './scene.js'
 
 /** Returns all that a port sends. Node.js reports no error for an alert that arrives before its first write has left. */
 async function versionAt(port: number, credentials: ConnectionOptions): Promise<string> {
@@ -87,6 +65,17 @@ t.test('a secret without peers, and peers after a time without, each give a warn
   t.equal(warnings().filter((text) => text.startsWith('the cluster does not get the keys')).length, 1)
 })
 
+t.test('in production, `peers: undefined` gives a warning, and an omitted `peers` does not', async (t) => {
+  const { workbench, start, peers, dataDirs, lines, warnings } = await scene(t)
+  const unset = { peers: undefined, secret: undefined }
+  await start(unset)
+  t.intercept(process, 'env', { value: { ...process.env, NODE_ENV: 'production' } })
+  workbench.own(await startMember({ dataDir: dataDirs[0], address: peers[0], logger: (line) => void lines.push(line) }))
+  t.same(warnings(), [])
+  await start(unset)
+  matches(t, warnings(), [/^peers is undefined, so this machine leads alone/])
+})
+
 t.test('bad options are refused before anything is written', async (t) => {
   const { start, dataDirs } = await scene(t)
   for (const [options, error] of [
@@ -114,32 +103,42 @@ t.test('a port in use gives one error', async (t) => {
   t.notOk(existsSync(join(dataDirs[0]!, 'quorate/cluster')))
 })
 
-t.test('a directory in use, a wrong secret and missing peers each give one error, and change nothing', async (t) => {
-  const { start, peers, dataDirs } = await scene(t)
-  const member = await start()
-  await member.client.put('a', '1')
-  const caOnDisk = () => readFileSync(join(dataDirs[0]!, 'quorate/tls/ca.pem'), 'utf8')
-  const [before, other] = [caOnDisk(), 'o'.repeat(32)]
-  const second = rejects(t, start({ secret: other }), { message: /quorate is in use by another member/ })
-  await rejects(t, start({ address: undefined, secret: other }), { message: 'secret: all members have another one' })
-  await rejects(t, start({ peers: undefined }), { message: /^peers: missing, but .* a member of a cluster$/ })
+t.test(
+  'a member that cannot be shared, a wrong secret and missing peers each give one error, and change nothing',
+  async (t) => {
+    const { start, peers, dataDirs } = await scene(t)
+    const member = await start()
+    await member.client.put('a', '1')
+    const caOnDisk = () => readFileSync(join(dataDirs[0]!, 'quorate/tls/ca.pem'), 'utf8')
+    const [before, other] = [caOnDisk(), 'o'.repeat(32)]
+    const second = rejects(t, start({ secret: other }), { message: /quorate is in use by another member/ })
+    const elsewhere = (await scene(t)).peers
+    const third = rejects(t, start({ address: elsewhere[0], peers: elsewhere }), {
+      message: /same address and secret$/,
+    })
+    const single = await scene(t)
+    await single.start({ peers: undefined })
+    const fourth = rejects(t, single.start(), { message: /in use by another member.*stop all workers first$/ })
+    await rejects(t, start({ address: undefined, secret: other }), { message: 'secret: all members have another one' })
+    await rejects(t, start({ peers: undefined }), { message: /^peers: missing, but .* a member of a cluster; / })
 
-  const joining = await scene(t)
-  const gaveUp = new AbortController()
-  const waiting = joining.start({
-    peers: [...peers, ...joining.peers, '127.0.0.1:1'],
-    secret: other,
-    signal: gaveUp.signal,
-  })
-  const expected = `waiting for the cluster {"reason":"${peers[0]} has another secret; 127.0.0.1:1 is not reachable (`
-  await waitFor('the warning', () => joining.warnings().some((text) => text.startsWith(expected)))
-  gaveUp.abort(new Error('enough'))
-  await rejects(t, waiting, { message: 'enough' })
-  await second
-  t.equal(caOnDisk(), before)
-  t.equal((await member.client.cluster.members()).length, 1)
-  t.equal((await (await start({ address: undefined })).client.get('a'))?.value, '1')
-})
+    const joining = await scene(t)
+    const gaveUp = new AbortController()
+    const waiting = joining.start({
+      peers: [...peers, ...joining.peers, '127.0.0.1:1'],
+      secret: other,
+      signal: gaveUp.signal,
+    })
+    const expected = `waiting for the cluster {"reason":"${peers[0]} has another secret; 127.0.0.1:1 is not reachable (`
+    await waitFor('the warning', () => joining.warnings().some((text) => text.startsWith(expected)))
+    gaveUp.abort(new Error('enough'))
+    await rejects(t, waiting, { message: 'enough' })
+    await Promise.all([second, third, fourth])
+    t.equal(caOnDisk(), before)
+    t.equal((await member.client.cluster.members()).length, 1)
+    t.equal((await (await start({ address: undefined })).client.get('a'))?.value, '1')
+  },
+)
 
 t.test("the member gets neither the program's settings nor the secret", { skip: NOT_LINUX }, async (t) => {
   const own = { ETCD_NAME: 'x', NODE_OPTIONS: '--require=missing', MY_SECRET: secret, AWS_REGION: 'kept' }

@@ -1,0 +1,119 @@
+// The cron job of docs/node/service.md in four workers of the real PM2, with the packed package.
+//
+// Runs: gate, long
+// Needs: pm2
+import { existsSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { example } from '../../docs/examples.js'
+import { cleanEnvironment } from '../../support/child.js'
+import { freePortPair } from '../../support/ports.js'
+import { missing, mustFindTool } from '../../support/repository.js'
+import { HANG_MS, waitFor, within } from '../../support/wait.js'
+import { Workbench } from '../../support/workbench.js'
+import { MARK, markedPids } from './fleet.js'
+import { installed } from './installed.js'
+
+const MEMBER = example('docs/node/service.md', '// Runs in every worker')
+const CRON = example('docs/node/service.md', 'import { randomUUID }')
+const APP = example('docs/node/service.md', 'import { once }')
+const CONFIG = example('docs/node/service.md', 'module.exports')
+
+/**
+ * Records in one file what each worker makes of each run. A busy machine can leave a second without any worker awake, so
+ * a run counts as missed only if a worker that was not stopping has declined it, and none has started it.
+ */
+const WITNESS = `import { appendFileSync } from 'node:fs'
+import cron from 'node-cron'
+import './cron.js'
+let isStopping = false
+process.once('SIGINT', () => (isStopping = true))
+const note = (what, { date }) => appendFileSync('runs', [what, date.getTime(), process.pid].join(' ') + '\\n')
+for (const task of cron.getTasks().values()) {
+  task.on('execution:finished', (run) => note('ran', run))
+  task.on('execution:skipped', (run) => isStopping || note('declined', run))
+}
+`
+/** Keeps PM2 from asking its makers for a newer version, and from starting their agent. */
+const OFFLINE = { PM2_DISCRETE_MODE: 'true', PM2_DISABLE_VERSION_CHECK: 'true', PM2_NO_INTERACTION: 'true' }
+
+const skip = process.platform !== 'linux' ? 'reads /proc' : missing('pm2')
+
+t.test('no run happens twice, and a reload misses none', { skip }, async (t) => {
+  const workbench = new Workbench(t)
+  const cwd = installed(workbench)
+  symlinkSync(new URL('..', import.meta.resolve('node-cron')), join(cwd, 'node_modules/node-cron'))
+  const files = {
+    'package.json': '{ "type": "module" }',
+    'member.js': MEMBER.replace("'data'", `$&, address: '127.0.0.1:${await freePortPair()}'`),
+    'cron.js': CRON,
+    'app.js': `import './witness.js'\n${APP}`,
+    'witness.js': WITNESS,
+    'ecosystem.config.cjs': CONFIG,
+    // PM2 then waits for a port that the workers never open, by default for 3 s.
+    'impatient.config.cjs': CONFIG.replace('wait_ready: true', 'wait_ready: false').replace('60_000', '100'),
+  }
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(cwd, name), text)
+  const home = workbench.directory()
+  const env = { ...cleanEnvironment(), ...OFFLINE, PM2_HOME: home, XDG_CACHE_HOME: cwd, [MARK]: cwd }
+  // After a failure, PM2's daemon would go on.
+  workbench.own({ close: () => markedPids(cwd).forEach((pid) => process.kill(pid, 'SIGKILL')) })
+  const pm2 = async (...args: string[]): Promise<string> => {
+    const command = workbench.spawn(process.execPath, [mustFindTool('pm2'), ...args], { cwd, env })
+    const { code } = await within(`pm2 ${args[0]}`, HANG_MS, command.exited)
+    if (code !== 0) throw new Error(command.stdout + command.stderr)
+    return command.stdout
+  }
+
+  const text = (path: string): string => (existsSync(path) ? readFileSync(path, 'utf8') : '')
+  const notes = () =>
+    [...text(join(cwd, 'runs')).matchAll(/^(\w+) (\d+) (\d+)\n/gm)].map(([, what, run, pid]) => {
+      return { what, run: Number(run), pid: Number(pid) }
+    })
+  const runsThat = (what: string): number[] => notes().flatMap((note) => (note.what === what ? note.run : []))
+  const workers = (): number[] => markedPids(cwd, /app\.js|ProcessContainer/)
+  const holder = (): number => Number(text(join(cwd, 'data/quorate/pid')))
+  const detail = (): string => text(join(home, 'pm2.log')).slice(-2000) + text(join(cwd, 'runs')).slice(-500)
+  /** Waits until there are `count` workers, none of them `gone`, that all take part in a run from now on. */
+  const settled = async (count: number, gone: readonly number[] = []): Promise<void> => {
+    const sinceMs = Date.now()
+    const isSettled = (): boolean => {
+      const [pids, recent] = [workers(), notes().filter(({ run }) => run > sinceMs)]
+      const takesPart = (pid: number): boolean => !gone.includes(pid) && recent.some((note) => note.pid === pid)
+      return pids.length === count && pids.every(takesPart) && recent.some(({ what }) => what === 'ran')
+    }
+    await waitFor(`${count} workers`, isSettled, { detail, intervalMs: 200 })
+  }
+
+  await pm2('start', 'ecosystem.config.cjs')
+  await settled(4)
+  for (const config of ['ecosystem.config.cjs', 'impatient.config.cjs']) {
+    const [old, member] = [workers(), holder()]
+    await pm2('reload', config)
+    await settled(4, old)
+    t.not(holder(), member, `the reload with ${config} has renewed the member`)
+  }
+  t.notMatch(await pm2('jlist'), '"wait_ready":true', 'the second reload has run without wait_ready')
+  await pm2('scale', 'web', '1')
+  await settled(1)
+  await pm2('scale', 'web', '4')
+  await settled(4)
+  // A killed worker may take the run that it has claimed with it.
+  const lastCleanRun = Math.max(...runsThat('ran'))
+  await waitFor('a later run', () => runsThat('ran').some((run) => run > lastCleanRun), { detail })
+  const missed = () => runsThat('declined').filter((run) => run <= lastCleanRun && !runsThat('ran').includes(run))
+  await waitFor('every run', () => missed().length === 0, { detail: () => `missed: ${missed().join()}\n${detail()}` })
+
+  const member = holder()
+  process.kill(member, 'SIGKILL')
+  await waitFor('next member', () => holder() !== member, { detail })
+  for (const pid of workers()) {
+    process.kill(pid, 'SIGKILL')
+    await settled(4, [pid])
+  }
+
+  await pm2('kill')
+  await waitFor('end of all processes', () => markedPids(cwd).length === 0, { detail, intervalMs: 100 })
+  t.same(runsThat('ran'), [...new Set(runsThat('ran'))], 'no run has happened twice')
+  t.equal(text(join(home, 'pm2.log')).match(/exited with code \[[1-9]/g), null, 'no worker has failed')
+})

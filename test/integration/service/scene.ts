@@ -1,0 +1,27 @@
+// Calls of `startMember` in the test's own process.
+import { readFileSync } from 'node:fs'
+import type { Test } from 'tap'
+import { type LogLine, type Member, type MemberOptions, startMember } from '#src/index.js'
+import { freePortPair } from '../../support/ports.js'
+import { Workbench } from '../../support/workbench.js'
+
+export const secret = 's'.repeat(32)
+export const NOT_LINUX = process.platform !== 'linux' && 'reads /proc'
+
+export async function scene(t: Test, size = 1) {
+  const workbench = new Workbench(t)
+  const ports = await Promise.all(Array.from({ length: size }, freePortPair))
+  const peers = ports.map((port) => `127.0.0.1:${port}`)
+  const dataDirs = peers.map(() => workbench.directory())
+  const lines: LogLine[] = []
+  const logger = (line: LogLine): void => void lines.push(line)
+  const start = async (options: MemberOptions = {}, i = 0): Promise<Member> =>
+    workbench.own(await startMember({ dataDir: dataDirs[i], address: peers[i], peers, secret, logger, ...options }))
+  const warnings = (): string[] =>
+    lines.filter(({ level }) => level !== 'info').map(({ message, fields }) => `${message} ${JSON.stringify(fields)}`)
+  return { workbench, ports, peers, dataDirs, lines, start, warnings }
+}
+
+/** The members of this process, oldest first. */
+export const children = (): number[] =>
+  readFileSync(`/proc/${process.pid}/task/${process.pid}/children`, 'utf8').split(' ').filter(Boolean).map(Number)
