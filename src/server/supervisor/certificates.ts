@@ -5,6 +5,7 @@
 
 import { type KeyObject, createECDH, createHash, createPrivateKey, createPublicKey } from 'node:crypto'
 import { X509Certificate, generateKeyPairSync, hkdfSync } from 'node:crypto'
+import { decodePem } from '../../base/index.js'
 import { type CertificateProfile, issueCertificate } from '../../net/index.js'
 
 /** Instances of different releases must derive the same CA, so these never change. */
@@ -80,7 +81,7 @@ export function areUsable(found: Certificates, wanted: Certificates, hasSecret: 
   }
 }
 
-const casIn = (pem: string): X509Certificate[] => pem.split(/(?=-----BEGIN)/).map((each) => new X509Certificate(each))
+const casIn = (pem: string): X509Certificate[] => decodePem(pem).blocks.map(({ der }) => new X509Certificate(der))
 
 async function caOf(secret: string) {
   const key = caKeyOf(secret)

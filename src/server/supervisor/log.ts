@@ -120,8 +120,9 @@ function forService(line: LogLine): LogLine {
 }
 
 /** Returns a line as one sentence: its message, its cause and its remedy. */
-export function summarizeLogLine({ message, fields: { error, reason, remedy } }: LogLine): string {
-  const cause = [error, reason].filter((text) => typeof text === 'string')
+export function summarizeLogLine({ message, fields }: LogLine): string {
+  const { error, reason, remedy } = fields
+  const cause = [error, reason, fields['cause']].filter((text) => typeof text === 'string')
   // Omit `discovery failed`. etcd uses it for most failed starts, and it would mislead the reader.
   const subject = message === 'discovery failed' ? [] : [message]
   return [[...subject, ...cause].join(': '), ...(typeof remedy === 'string' ? [remedy] : [])].join('; ')

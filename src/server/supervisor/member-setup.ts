@@ -65,7 +65,9 @@ export function buildMemberSetup(
   checkedConfig(flags, passed, NON_FLAG_OPTIONS)
   if (!topology.isSingle && !hasBeenInCluster && existsSync(single))
     warn(`the cluster does not get the keys that were written without peers; they stay in ${single}`)
-  const settings = Object.fromEntries(Object.entries(set).map(([name, value]) => [name, String(value)]))
+  const settings = Object.fromEntries(
+    Object.entries(set).map(([name, value]) => [name, optionsToArguments({ [name]: value }).join(' ')]),
+  )
   const peers = topology.peers.map(({ name }) => name).sort()
   return {
     flags: optionsToArguments({ ...flags }),

@@ -88,7 +88,8 @@ export async function startMember(options: MemberOptions): Promise<Member> {
 
 function warnOfTopology({ peers, isSingle }: Topology, options: MemberOptions, warn: (message: string) => void): void {
   const { address, secret } = options
-  if (peers.length === 2) warn('two members both have to run; list three in peers to outlast the loss of one')
+  if (peers.length === 2 && !options.quorateWitness)
+    warn('two members both have to run; list three in peers to outlast the loss of one')
   // A remote address or a secret suggests that `peers` is missing by mistake. This instance would then become a leader
   // beside that of the real cluster.
   const isRemote = !!address && !/^(?:localhost|127\.0\.0\.1)(?::|$)/.test(address)

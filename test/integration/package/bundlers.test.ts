@@ -156,7 +156,14 @@ t.test('a bundle that has lost the native code, as under Next.js, is told of the
     stdin: { contents: "require('./bundle/index.cjs')", resolveDir: repositoryRoot },
     bundle: true,
     platform: 'node',
-    external: ['*.node', '@node-rs/*-gnu', '@node-rs/*-musl', '@node-rs/*-msvc', '@node-rs/*-darwin*', 'classic-level'],
+    external: [
+      '*.node',
+      '@node-rs/*-gnu',
+      '@node-rs/*-musl',
+      '@node-rs/*-msvc',
+      '@node-rs/crc32-darwin-*',
+      'classic-level',
+    ],
     outfile: join(directory, 'out.cjs'),
     logLevel: 'error',
   })
