@@ -113,6 +113,23 @@ t.test('a single instance needs neither peers nor a secret', async (t) => {
   t.same(await app.terminate(), CLEAN_EXIT, app.stderr)
 })
 
+t.test('the cron job starts a run whose key was written, although the response was lost', async (t) => {
+  const workbench = new Workbench(t)
+  const cwd = project(workbench)
+  const loseResponses = `export const client = {
+  get: (key) => member.client.get(key),
+  async put(key, ...others) {
+    await member.client.put(key, ...others)
+    throw Object.assign(new Error('lost'), { code: 'UNAVAILABLE' })
+  },
+}`
+  writeFileSync(join(cwd, 'member.js'), FILES['member.js'].replace('export const { client } = member', loseResponses))
+  const env = { ...cleanEnvironment(), ADDRESS: await freeAddress() }
+  const app = workbench.spawn(process.execPath, ['stop.js'], { cwd, env })
+  await waitFor('a run', () => printed('report', app).length > 0, { detail: () => app.stderr })
+  t.same(await app.terminate(), CLEAN_EXIT, app.stderr)
+})
+
 t.test('after all disks are lost, the service continues from its backup', async (t) => {
   const workbench = new Workbench(t)
   const cwd = project(workbench)

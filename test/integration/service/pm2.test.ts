@@ -85,15 +85,16 @@ t.test('no run happens twice, and a reload misses none', { skip }, async (t) => 
     await waitFor(`${count} workers`, isSettled, { detail, intervalMs: 200 })
   }
 
-  await pm2('start', 'ecosystem.config.cjs')
+  // A reload can turn `wait_ready` on, but not off.
+  await pm2('start', 'impatient.config.cjs')
   await settled(4)
-  for (const config of ['ecosystem.config.cjs', 'impatient.config.cjs']) {
+  for (const config of ['impatient.config.cjs', 'ecosystem.config.cjs']) {
     const [old, member] = [workers(), holder()]
     await pm2('reload', config)
     await settled(4, old)
     t.not(holder(), member, `the reload with ${config} has renewed the member`)
+    t.equal((await pm2('jlist')).includes('"wait_ready":true'), config === 'ecosystem.config.cjs', 'with its setting')
   }
-  t.notMatch(await pm2('jlist'), '"wait_ready":true', 'the second reload has run without wait_ready')
   await pm2('scale', 'web', '1')
   await settled(1)
   await pm2('scale', 'web', '4')
