@@ -65,7 +65,7 @@ async function failovers(fleet) {
 async function pauseMs(fleet, end) {
   const [owner] = fleet.running
   fleet.options = { ...fleet.options, isIdle: false }
-  await fleet.start(0, 0, 0)
+  await fleet.start(...sized([0, 0, 0], [0]))
   const times = () => fleet.runs.flatMap((worker) => worker.events('wrote').map(({ atMs }) => atMs))
   await waitFor('first record', () => times().length > 0)
   await delay(sized(2000, 0))
@@ -80,7 +80,7 @@ async function pauseMs(fleet, end) {
 
 async function pauses() {
   const figures = {}
-  for (const [name, end] of Object.entries(ENDS))
+  for (const [name, end] of Object.entries(ENDS).slice(0, sized(3, 1)))
     figures[name] = [await withFleet({ isIdle: true }, (fleet) => pauseMs(fleet, end), 1)]
   return figures
 }
