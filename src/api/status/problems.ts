@@ -34,6 +34,7 @@ export const PROBLEMS = {
   'limits-file-invalid': ['The limits file is wrong', 'diagnose.md#set-limits'],
   'witness-alone': ['One member serves alone', 'witness.md#while-one-member-is-alone'],
   'witness-unprotected': ['The witness does not protect a member', 'witness.md#when-the-pair-is-not-protected'],
+  'older-etcd': ['An etcd member checks fewer permissions', 'migration.md#releases-of-etcd-that-need-care'],
   'backup-silent': ['The archiver has fallen silent', 'cluster.md#the-state-of-the-backup'],
   'backup-failing': ['The backup fails', 'backup.md#monitor-the-archiver'],
   'backup-behind': ['The backup lags', 'backup.md#monitor-the-archiver'],

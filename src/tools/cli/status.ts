@@ -35,6 +35,7 @@ import {
 import { type ChosenServers, chosenServers } from './common/local-server-target.js'
 import { CommandFailed, type Subcommand, exitWith, refuseArguments, runSubcommand } from './common/run.js'
 import { ConnectivityGraph, type MemberConnectivity } from './common/status-links.js'
+import { etcdQuestions, reasonsNotToMix } from './common/status-older-etcd.js'
 import { reasonsNotToReplace } from './common/status-replacing.js'
 import { type ClusterState, type MemberState, HEALTH_UNKNOWN_PREFIX, statusText } from './common/status-text.js'
 import { tlsAdvice } from './common/status-tls.js'
@@ -61,13 +62,15 @@ const command: Subcommand = {
   run: async (flags, args) => {
     refuseArguments('status', args)
     const isJson = wantsJson(flags)
-    const { state, linked } = await new Survey(flags, await connectionFromFlags(flags)).run()
+    const survey = new Survey(flags, await connectionFromFlags(flags))
+    const { state, linked } = await survey.run()
     const { stdout } = process
     const isPlain = !stdout.isTTY || Boolean(process.env['NO_COLOR']) || process.env['TERM'] === 'dumb'
     const terminal = { columns: stdout.isTTY ? stdout.columns : Infinity, colours: !isPlain, nowMs: Date.now() }
     stdout.write(isJson ? `${JSON.stringify(state)}\n` : statusText(state, terminal))
     const next = flags.text('before-replacing')
-    const obstacles = next === '' ? [] : reasonsNotToReplace(linked, next)
+    const obstacles =
+      next === '' ? [] : [...reasonsNotToReplace(linked, next), ...(await survey.reasonsNotToMix(state))]
     if (obstacles.length > 0) {
       const reasons = state.healthy ? obstacles : [state.problem, ...obstacles]
       throw new CommandFailed([`do not replace ${sanitizeForTerminal(next)} now:`, ...reasons].join('\n  '))
@@ -152,6 +155,10 @@ class Survey {
     return { state: problem === undefined ? state : { ...state, healthy: false, problem }, linked }
   }
 
+  reasonsNotToMix(state: ClusterState): Promise<string[]> {
+    return reasonsNotToMix(state, etcdQuestions(this.#servers.options, this.#timeoutMs))
+  }
+
   /** Adds the given endpoints that match no member: servers that wait to bootstrap or join, or do not respond. */
   async #withUnlisted(
     known: readonly MemberState[],
@@ -186,8 +193,9 @@ class Survey {
     if (eventHistory?.links === undefined) return probe
     const urls = endpoint === undefined ? probe.urls : [endpoint]
     const pages = await Promise.all(urls.map((url) => eventHistoryAt(url, options.tls, this.#timeoutMs)))
-    const { links = eventHistory.links } = pages.find((page) => page?.id === eventHistory.id) ?? {}
-    return { ...probe, eventHistory: { ...eventHistory, links } }
+    const { links = eventHistory.links, witness } = pages.find((page) => page?.id === eventHistory.id) ?? {}
+    // One of two voters may have claimed the witness meanwhile.
+    return { ...probe, eventHistory: { ...eventHistory, links, ...(witness && { witness }) } }
   }
 
   async #urlsOf(member: ListedMember, given: readonly Probe[]): Promise<readonly string[]> {
@@ -226,6 +234,7 @@ class Survey {
       name: state.name || state.id,
       peerUrls: member.peerUrls.map(sanitizeForTerminal),
       links,
+      witness: links && state.witness,
       isVoter: !member.isLearner,
       isLeader: state.role === 'leader',
       hasCaughtUp: standing.hasCaughtUp,
@@ -356,7 +365,16 @@ const eventHistoryOf = ({
   status,
 }: Probe): Pick<
   MemberState,
-  'program' | 'build' | 'steps' | 'waits' | 'certificates' | 'unreadableCrls' | 'leaderPriority' | 'problems' | 'backup'
+  | 'program'
+  | 'build'
+  | 'steps'
+  | 'waits'
+  | 'certificates'
+  | 'unreadableCrls'
+  | 'leaderPriority'
+  | 'problems'
+  | 'backup'
+  | 'witness'
 > => ({
   ...(eventHistory !== undefined && { program: 'quorate' }),
   ...(eventHistory?.build !== undefined && { build: eventHistory.build }),
@@ -367,6 +385,7 @@ const eventHistoryOf = ({
     eventHistory?.problems ??
     problemsFrom({ ...eventHistory, sizeBytes: status?.dbSize, quotaBytes: status?.dbSizeQuota }, Date.now()),
   ...(eventHistory?.backup !== undefined && { backup: eventHistory.backup }),
+  ...(eventHistory?.witness !== undefined && { witness: eventHistory.witness }),
   steps: eventHistory?.steps ?? [],
   waits: eventHistory?.waits ?? [],
 })

@@ -1,7 +1,7 @@
 // Reads a member's /quorate/journal: its automatic actions, what it waits for, the state of its links, and its build.
 // Also reads the other pages that need no login: /health and /metrics.
 
-import { type ProblemsAndBackup, parseProblemsAndBackup } from '../../../api/status/index.js'
+import { type ProblemsAndBackup, parseProblemsAndBackup, parseWitness } from '../../../api/status/index.js'
 import type { Build } from '../../../base/index.js'
 import type { ClientTls } from '../../../client/index.js'
 import type { CertificatesBody, EventHistoryBody, LinksBody } from '../../../server/index.js'
@@ -38,6 +38,12 @@ export async function healthAt(
   const response = await getAt(endpoint, '/health?exclude=NOSPACE&exclude=CORRUPT', tls, timeoutMs)
   const { health, reason } = recordOf(jsonOf(response?.body ?? ''))
   return { isHealthy: health === 'true', reason: stringIn(reason) }
+}
+
+/** Returns the version of etcd that a server reports without a login; empty if it gives none. Never rejects. */
+export async function versionAt(endpoint: string, tls: ClientTls | undefined, timeoutMs: number): Promise<string> {
+  const response = await getAt(endpoint, '/version', tls, timeoutMs)
+  return stringIn(recordOf(jsonOf(response?.body ?? ''))['etcdserver'])
 }
 
 /** Returns the match index of each member, if the leader with this ID reports them at one of `urls`. Never rejects. */
@@ -118,6 +124,7 @@ export const parseJournalResponse = (value: unknown): JournalResponse => {
       })),
     }),
     ...parseProblemsAndBackup(value, sanitizeForTerminal),
+    ...parseWitness(value, sanitizeForTerminal),
     ...(Array.isArray(peerUrls) && { peerUrls: stringsIn(peerUrls) }),
     ...(Array.isArray(members) && { members: listOf(members).map(memberOf) }),
     ...(typeof hasLeader === 'boolean' && { hasLeader }),
