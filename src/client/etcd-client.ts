@@ -80,6 +80,8 @@ import {
   checkedCloseOptions,
   checkedRangeOptions,
 } from './requests/options.js'
+import { checkAfterValue, queueName } from './requests/arguments.js'
+import { kindOf, wasNotExecuted } from './link/error-kinds.js'
 import { hasCode } from './link/retry.js'
 import { GRACE_MS, LeaderWorkLoop, clientClosingError } from './operations/lead.js'
 import { campaign, lock, tryLock } from './operations/contender.js'
@@ -160,25 +162,38 @@ export class LinkedClient implements EtcdClient {
     return found === undefined ? undefined : (parseJsonValue(found) as T)
   }
 
-  async putJson(key: Data, value: unknown, options?: PutOptions): Promise<PutResult> {
-    return this.put(key, stringifyJsonValue(value), options)
+  async putJson(key: Data, value: unknown, options?: PutOptions, following?: unknown): Promise<PutResult> {
+    return this.put(key, stringifyJsonValue(value), options, following)
   }
 
-  async put(key: Data, value: Data, given?: PutOptions): Promise<PutResult> {
+  async put(key: Data, value: Data, given?: PutOptions, following?: unknown): Promise<PutResult> {
+    checkAfterValue(given, following)
     const options = checkedOptions(given, OPTIONS_BY_CALL.put)
     const request = putRequest(key, value, options)
     if (!options?.ttl) return await this.#put(request, options)
     if (options.lease || options.keepLease) throw new TypeError('ttl is that of the lease, if there is one')
+    // Throws for an invalid condition before a lease is granted.
+    guardsToCompares(options.if)
     const { ttl, signal, timeoutMs = this.#channel.timeoutMs } = options
+    const { putLeases, prefix } = this.#channel
     return this.#channel.within({ signal, timeoutMs }, async (over) => {
       const limits = { signal: over, timeoutMs }
       const { LeaseService, LeaseGrantRequest } = etcdserverpb
       const grant = Object.assign(new LeaseGrantRequest(), { ttl })
-      // If the put fails, the lease expires without a key.
-      request.lease = (
-        await this.unary(LeaseService, LeaseService.methods.leaseGrant, grant, { ...limits, repeatable: true })
-      ).id
-      return this.#put(request, { ...options, ...limits })
+      const { id } = await this.unary(LeaseService, LeaseService.methods.leaseGrant, grant, {
+        ...limits,
+        repeatable: true,
+      })
+      request.lease = id
+      try {
+        const result = await this.#put(request, { ...options, ...limits })
+        putLeases.add(prefix, request.key, { id, revision: result.revision })
+        return result
+      } catch (error) {
+        // After any other failure the put may still be applied, and needs its lease.
+        if (wasNotExecuted(error) || kindOf(error) === 'too large') putLeases.discard(id)
+        throw error
+      }
     })
   }
 
@@ -270,7 +285,7 @@ export class LinkedClient implements EtcdClient {
   }
 
   async leader(name: string, options?: CallOptions): Promise<KeyValue | undefined> {
-    return (await leaderOf(this.#channel, name, checkedOptions(options, OPTIONS_BY_CALL.leader))).leader
+    return (await leaderOf(this.#channel, queueName(name), checkedOptions(options, OPTIONS_BY_CALL.leader))).leader
   }
 
   observe(name: string, options?: Pick<CallOptions, 'signal'>): AsyncGenerator<KeyValue, void, void> {
@@ -291,18 +306,30 @@ export class LinkedClient implements EtcdClient {
   }
 
   close(options?: CloseOptions): Promise<void> {
-    return this.closeWithin(options, this.#channel.timeoutMs)
+    return this.#close(options, this.#channel.timeoutMs, () => true)
   }
 
-  /** Like `close`, with a time limit for the revocations, and then for the calls in flight, such as a resignation. */
-  async closeWithin(options: CloseOptions | undefined, timeoutMs: number): Promise<void> {
+  /**
+   * Like `close`, for an instance of a service. `timeoutMs` limits the revocations, and then the calls in flight, such
+   * as a resignation. Only sessions are revoked: the keys of other leases must outlast a deployment.
+   */
+  closeWithin(options: CloseOptions | undefined, timeoutMs: number): Promise<void> {
+    return this.#close(options, timeoutMs, (lease) => lease.isSession)
+  }
+
+  async #close(
+    options: CloseOptions | undefined,
+    timeoutMs: number,
+    ends: (lease: ClientLease) => boolean,
+  ): Promise<void> {
     const { revokeLeases = false, graceMs = GRACE_MS } = checkedCloseOptions(options)
     const [leads] = this.#leads
     leads.isClosing = true
     // Avoids the `await` if no `lead` is running: the client must then reject calls as soon as `close` is called.
     if (leads.running.size > 0) await Promise.all([...leads.running].map((leading) => leading.stop(graceMs)))
     // Leases that cannot be revoked expire.
-    if (revokeLeases) await Promise.allSettled([...this.#leases[0]].map((lease) => lease.revoke({ timeoutMs })))
+    if (revokeLeases)
+      await Promise.allSettled([...this.#leases[0]].filter(ends).map((lease) => lease.revoke({ timeoutMs })))
     await this.#channel.close(timeoutMs)
   }
 

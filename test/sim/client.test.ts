@@ -22,6 +22,9 @@ const REACHED = [
   'the link is slow',
   'the password changes',
   'a withdrawal strays',
+  'fenced writes',
+  'works that were aborted',
+  'works that blocked until a successor began',
 ]
 
 /**
@@ -33,7 +36,7 @@ const RARE = [17_046, 47_840]
 const REPLACES_WATCHER = 298_316_140
 
 t.setTimeout(0)
-const seeds = seedsToRun(60, [...RARE, REPLACES_WATCHER])
+const seeds = seedsToRun(75, [...RARE, REPLACES_WATCHER])
 const { violations, counts, unequal } = (await sweep([{ seeds }]))[0]!
 t.same(violations.slice(0, 10), [], `${seeds.length} seeds without a violation`)
 t.same(unequal, [], 'a seed repeats its run')

@@ -24,6 +24,27 @@ export type ClientEvent =
     }
   /** `discoverMembers` has found other endpoints. */
   | { readonly type: 'members'; readonly endpoints: readonly string[] }
+  | ReportEvent
+
+/** Something that has happened to a lock, an election, a watch or a map, and that no failed call shows. */
+export interface ReportEvent {
+  /**
+   * - `lost`: a lock or a leadership has ended against its holder's will.
+   * - `repeated`: `lead` will run its work again.
+   * - `failed`: a campaign of `lead` has failed, and another one follows.
+   * - `blocked`: an operation waits behind a key that is no candidate's, or the server refuses it for now.
+   * - `stopped`: a map no longer follows its keys, although neither it nor its client was closed.
+   */
+  readonly type: 'lost' | 'repeated' | 'failed' | 'blocked' | 'stopped'
+  /** Without `onEvent`, the level `warn` causes a warning of the process. */
+  readonly level: 'info' | 'warn'
+  /** Name of the lock or election, or the first key of the watch or map, without the prefix of its namespace. */
+  readonly name: string
+  /** A sentence for the log, with the cause. */
+  readonly message: string
+  /** The cause, usually an `EtcdError`. */
+  readonly error: unknown
+}
 
 /** One call with all its attempts. Each stream that is opened for watches or lease renewals also counts as a call. */
 export interface Call {
@@ -54,7 +75,7 @@ export interface ConnectOptions {
   readonly tls?: TlsOptions | undefined
   /** Timeout in milliseconds of a call with all its attempts, and of the first connection. Default: 10,000. */
   readonly timeoutMs?: number | undefined
-  /** Called on connects, disconnects and failed attempts. Meant for logging. */
+  /** Called on connects, disconnects, failed attempts and reports. Meant for logging. Default: some reports warn. */
   readonly onEvent?: ((event: ClientEvent) => void) | undefined
   /** Runs around each call, for metrics and traces. */
   readonly onCall?: CallHook | undefined

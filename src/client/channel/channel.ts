@@ -6,10 +6,12 @@ import { etcdserverpb } from '../../proto/index.js'
 import { type CallHook, type CallOptions, EtcdError } from '../api.js'
 import type { TypedMethod, ServiceName, UnaryCalls, UnaryOptions } from '../link/link.js'
 import { LockQueueKeys } from './queue-key.js'
+import { PutLeases } from './put-leases.js'
+import { type Report, reportTo } from './reports.js'
 import { Renewals } from './renewals.js'
 import { hasCode } from '../link/retry.js'
 import { Servers, type ServersOptions, type StreamOptions } from '../failover/servers.js'
-import { pause, withCombinedSignal } from '../link/signals.js'
+import { isEndless, pause, withCombinedSignal } from '../link/signals.js'
 import { Watches } from './watches.js'
 
 export interface Channel extends UnaryCalls {
@@ -24,6 +26,10 @@ export interface Channel extends UnaryCalls {
   /** Keeps the process alive until the returned function is called. */
   readonly stayAwake: () => () => void
   readonly queueKeys: LockQueueKeys
+  readonly putLeases: PutLeases
+  readonly report: Report
+  /** See `Servers.shutOuts`. */
+  readonly shutOuts: Pick<WeakSet<object>, 'has'>
   /** Namespace prefix, which is added to keys in requests and stripped from responses; empty without a namespace. */
   readonly prefix: Uint8Array
   /**
@@ -152,6 +158,9 @@ export class ServerChannel implements Channel {
   readonly watches: Watches = new Watches(this, () => this.servers.inUse.streamsMax?.() ?? Infinity)
   readonly stayAwake: Channel['stayAwake']
   readonly queueKeys: LockQueueKeys
+  readonly putLeases: PutLeases
+  readonly report: Report
+  readonly shutOuts: Channel['shutOuts']
   readonly prefix = EMPTY_BYTES
 
   constructor(options: ChannelOptions) {
@@ -166,8 +175,11 @@ export class ServerChannel implements Channel {
       // `track`, not `run`: lock keys must still be deleted while the client closes.
       unary: (...call) => this.life.track(() => this.#unary(...call)),
     })
+    this.putLeases = new PutLeases({ unary: (...call) => this.#unary(...call) }, (work) => this.life.track(work))
+    this.report = reportTo(options.onEvent)
     this.#onCall = options.onCall ?? PLAIN
     const servers = (this.servers = new Servers(options))
+    this.shutOuts = servers.shutOuts
     const { LeaseService } = etcdserverpb
     const method = LeaseService.methods.leaseKeepAlive
     this.renewals = new Renewals({
@@ -190,7 +202,13 @@ export class ServerChannel implements Channel {
     request: Req,
     options?: UnaryOptions,
   ): Promise<Res> {
-    return this.life.run(() => this.#unary(service, method, request, options))
+    if (this.putLeases.isEmpty || !WRITES.has(method.name))
+      return this.life.run(() => this.#unary(service, method, request, options))
+    return this.life.run(async () => {
+      const response = await this.#unary(service, method, request, options)
+      this.putLeases.onResponse(request, response as object)
+      return response
+    })
   }
 
   #unary<Req, Res>(
@@ -222,7 +240,7 @@ export class ServerChannel implements Channel {
     const late = new AbortController()
     const untilMs = this.clock.monotonicMs() + timeoutMs
     const lateness = (): EtcdError => new EtcdError('DEADLINE_EXCEEDED', `no answer within ${timeoutMs} ms`)
-    const timer = this.clock.after(timeoutMs, () => late.abort(lateness()))
+    const timer = isEndless(timeoutMs) ? undefined : this.clock.after(timeoutMs, () => late.abort(lateness()))
     const sleep = this.#options.stayAwake()
     try {
       return await (signal === undefined ? run(late.signal) : withCombinedSignal([signal, late.signal], run))
@@ -232,7 +250,7 @@ export class ServerChannel implements Channel {
       throw isOwn && this.clock.monotonicMs() > untilMs - TIMER_SLACK_MS ? lateness() : error
     } finally {
       sleep()
-      timer.cancel()
+      timer?.cancel()
     }
   }
 

@@ -8,6 +8,7 @@ import { prefixEndBytes } from '../../base/index.js'
 import { etcdserverpb, mvccpb } from '../../proto/index.js'
 import { type CallOptions, EtcdError } from '../api.js'
 import type { KeyRange } from '../requests/data.js'
+import { FenceCompare } from '../requests/requests.js'
 import type { TypedMethod, ServiceName, UnaryOptions } from '../link/link.js'
 import type { Lifetime, Channel } from './channel.js'
 import type { StreamOptions } from '../failover/servers.js'
@@ -26,6 +27,9 @@ export class NamespaceChannel implements Channel {
   readonly watches: Channel['watches']
   readonly stayAwake: Channel['stayAwake']
   readonly queueKeys: Channel['queueKeys']
+  readonly putLeases: Channel['putLeases']
+  readonly report: Channel['report']
+  readonly shutOuts: Channel['shutOuts']
 
   constructor(outer: Channel, prefix: Uint8Array) {
     this.#outer = outer
@@ -38,6 +42,9 @@ export class NamespaceChannel implements Channel {
     this.watches = outer.watches
     this.stayAwake = outer.stayAwake
     this.queueKeys = outer.queueKeys
+    this.putLeases = outer.putLeases
+    this.report = outer.report
+    this.shutOuts = outer.shutOuts
   }
 
   get closed(): AbortSignal {
@@ -123,6 +130,7 @@ const {
 export const addKeyPrefix = <T>(request: T, prefix: Uint8Array): T => {
   const inner = <U>(part: U): U => addKeyPrefix(part, prefix)
   const change = (message: unknown): unknown => {
+    if (message instanceof FenceCompare) return message
     if (
       message instanceof RangeRequest ||
       message instanceof DeleteRangeRequest ||

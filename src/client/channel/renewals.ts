@@ -11,6 +11,7 @@ import type { LeaseId } from '../../base/index.js'
 import type { Clock, Timer } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { EtcdError } from '../api.js'
+import { isTransient } from '../link/error-kinds.js'
 import type { Link } from '../link/link.js'
 import { AdaptiveTimeout } from '../failover/probes.js'
 import { type Servers, failoverBackoffMs } from '../failover/servers.js'
@@ -22,8 +23,6 @@ const CHECK_MS = 100
 const WAIT_MS_MIN = 200
 /** Maximum number of open streams. Opening another one closes the oldest. */
 const STREAMS_MAX = 3
-/** Error of a member that has just lost the leadership. Its code is UNKNOWN. */
-const DEPOSED = 'not a primary lessor'
 const { LeaseService } = etcdserverpb
 
 export interface RenewalsOptions {
@@ -185,9 +184,12 @@ export class Renewals {
       throw new EtcdError('UNAVAILABLE', 'the server ended the renewal')
     } catch (error) {
       if (signal.aborted) return
-      const isDeposed = error instanceof EtcdError && error.message === DEPOSED
-      if (isDeposed) this.#options.servers.avoid(stream.link)
-      this.#onFailure(stream, isDeposed ? new EtcdError('UNAVAILABLE', error.message) : error)
+      // Some outages come with another code, such as that of a member that has just lost the leadership. A token
+      // that expires on a working stream is no reason to leave its member.
+      const isDisguised =
+        isTransient(error) && (error.code === 'UNKNOWN' || (error.code !== 'UNAVAILABLE' && !stream.hasResponded))
+      if (isDisguised) this.#options.servers.avoid(stream.link)
+      this.#onFailure(stream, isDisguised ? new EtcdError('UNAVAILABLE', error.message) : error)
     }
   }
 

@@ -10,7 +10,8 @@ import { parseEndpoint, untilAborted } from '../../base/index.js'
 import { methodKindOf } from '../../proto/index.js'
 import { EtcdError } from '../api.js'
 import { type Link, type TypedMethod, NotSent, type ServiceName } from '../link/link.js'
-import { LEARNER_ERROR_MESSAGE, REQUIRE_LEADER, isInterruption, isTransient, etcdErrorMessage } from '../link/retry.js'
+import { LEARNER_ERROR_MESSAGE, isTransient, passes } from '../link/error-kinds.js'
+import { REQUIRE_LEADER, etcdErrorMessage } from '../link/retry.js'
 import { FIRST_ENDPOINT_HEAD_START_MS } from './search.js'
 import { Servers, type ServersOptions, failoverBackoffMs } from './servers.js'
 import { pause } from '../link/signals.js'
@@ -218,7 +219,7 @@ export class Endpoints {
   }
 
   #mayWorkElsewhere(error: unknown): boolean {
-    return isInterruption(error) || (etcdErrorMessage(error) === LEARNER_ERROR_MESSAGE && this.urls.length > 1)
+    return passes(error, 'opening') || (etcdErrorMessage(error) === LEARNER_ERROR_MESSAGE && this.urls.length > 1)
   }
 
   /** Resolves with a link that has a connection, which is then the one in use. */

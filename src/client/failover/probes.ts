@@ -13,7 +13,9 @@ import type { Clock, Timer } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { EtcdError } from '../api.js'
 import { type Link, type LinkOptions, NotSent } from '../link/link.js'
-import { LEARNER_ERROR_MESSAGE, REQUIRE_LEADER, hasCode, etcdErrorMessage } from '../link/retry.js'
+import { LEARNER_ERROR_MESSAGE } from '../link/error-kinds.js'
+import { REQUIRE_LEADER, hasCode, etcdErrorMessage } from '../link/retry.js'
+import { onAbort } from '../link/signals.js'
 
 /** Shortest wait for a response before another member is tried. */
 export const FAILOVER_DELAY_MS = 400
@@ -206,8 +208,30 @@ const isResponse = (error: unknown): boolean =>
 const responds = async (link: Link, signal: AbortSignal): Promise<boolean> =>
   isResponse(await probe(link, { signal, headers: {} }))
 
-/** Tells whether a member reaches a quorum and accepts writes. One that knows no leader says so at once. */
-export const canServe = async (link: Link, signal: AbortSignal): Promise<boolean> => {
-  const error = await probe(link, { signal, headers: REQUIRE_LEADER, connectMs: FAILOVER_DELAY_MS })
-  return isResponse(error) && etcdErrorMessage(error) !== LEARNER_ERROR_MESSAGE
+/**
+ * Tells whether a member reaches a quorum and accepts writes. One that knows no leader says so at once. A connection
+ * that brings no byte is replaced: a firewall may have forgotten it while it was idle, and pings take minutes to show
+ * that. The result means nothing after `signal` has aborted.
+ */
+export const canServe = async (link: Link, clock: Pick<Clock, 'after'>, signal: AbortSignal): Promise<boolean> => {
+  for (let limitMs = ALONE_MS; !signal.aborted; limitMs = Math.min(2 * limitMs, PATIENCE_MS_MAX)) {
+    const attempt = new AbortController()
+    const unlisten = onAbort([signal], () => attempt.abort())
+    let timer: Timer | undefined
+    const outcome = await new Promise<{ readonly error: unknown } | 'silent'>((resolve) => {
+      const wait = (received = link.received?.()): void => {
+        timer = clock.after(limitMs, () => (link.received?.() === received ? resolve('silent') : wait()))
+      }
+      wait()
+      const options = { signal: attempt.signal, headers: REQUIRE_LEADER, connectMs: FAILOVER_DELAY_MS }
+      void probe(link, options).then((error) => resolve({ error }))
+    })
+    timer?.cancel()
+    unlisten()
+    if (outcome !== 'silent')
+      return isResponse(outcome.error) && etcdErrorMessage(outcome.error) !== LEARNER_ERROR_MESSAGE
+    attempt.abort()
+    if (!signal.aborted) link.redial?.()
+  }
+  return false
 }

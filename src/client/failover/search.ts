@@ -35,7 +35,7 @@ export class HealthyMemberSearch {
       const { signal } = this.#over
       if (link !== links[0]) await pause(this.#waiting, FIRST_ENDPOINT_HEAD_START_MS, signal, this.#firstFailure.signal)
       for (let failures = 0; !this.isOver; failures++) {
-        const isFound = await canServe(link, signal)
+        const isFound = await canServe(link, this.#waiting.clock, signal)
         if (signal.aborted) return
         if (isFound) onFound(link)
         if (isFound || this.#failed.add(link).size === links.length) return this.#over.abort()

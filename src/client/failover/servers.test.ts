@@ -228,3 +228,35 @@ t.test('a preferred member that is slow for calls gets none for 10 s, and none a
   await clock.advance(60_000)
   t.equal(members[0].calls.length, calls)
 })
+
+for (const timeoutMs of [30_000, 500]) {
+  t.test(`a search replaces idle connections that are dead, for writes of ${timeoutMs} ms`, async (t) => {
+    const { members, client, timed } = fakeCluster()
+    members[0].isDown = true
+    for (const member of members.slice(1)) {
+      member.hang()
+      Object.assign(member, { redial: () => void (member.delayMs = () => 1) })
+    }
+    const write = (): Promise<unknown> => client.put('a', '', { timeoutMs }).catch(write)
+    t.ok((await timed(write())).ms < 2000)
+  })
+}
+
+t.test('a search keeps a slow connection that brings bytes', async (t) => {
+  const { members, client, clock, timed } = fakeCluster(2)
+  members[0].isDown = true
+  members[1].delayMs = (method) => (method === 'MemberList' ? 5000 : 1)
+  Object.assign(members[1], { received: () => clock.monotonicMs(), redial: () => t.fail('it is replaced') })
+  await timed(client.put('a', ''))
+  t.equal(members[1].count('MemberList'), 1)
+})
+
+t.test('a write whose proposal was dropped is repeated at the same member', async (t) => {
+  const { members, client, timed } = fakeCluster()
+  members[0].delayMs = () => {
+    if (members[0].calls.length < 3) throw new EtcdError('UNKNOWN', 'raft proposal dropped')
+    return 1
+  }
+  await timed(client.put('a', ''))
+  t.strictSame(members[0].calls, ['Put', 'Put', 'Put'])
+})

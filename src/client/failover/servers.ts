@@ -20,12 +20,13 @@ import { FAILOVER_DELAY_MS, AdaptiveTimeout, Probes, canServe } from './probes.j
 import { HealthyMemberSearch } from './search.js'
 import {
   ALLOW_REDIRECT_HEADERS,
-  LEARNER_ERROR_MESSAGE,
   NO_LEADER,
   REDIRECT_MESSAGE,
   REQUIRE_LEADER,
   backOffMs,
+  etcdErrorMessage,
 } from '../link/retry.js'
+import { LEARNER_ERROR_MESSAGE, PROPOSAL_DROPPED, kindOf } from '../link/error-kinds.js'
 import { type PauseEnvironment, pause, withoutListenerLimit } from '../link/signals.js'
 
 /** Time for which a server that did not respond is used only when all others are lost. */
@@ -99,6 +100,8 @@ export class Servers {
   #isClosed = false
   /** Called when the server in use is lost. */
   readonly onLost = new Set<() => void>()
+  /** Errors of the kind `shut out` that these servers have given, as opposed to those of another client. */
+  readonly shutOuts = new WeakSet<object>()
 
   constructor(options: ServersOptions) {
     this.#options = options
@@ -160,7 +163,7 @@ export class Servers {
       // Waits out `REST_MS`. Otherwise a server that answers probes but is slow for calls would be chosen again every
       // second.
       const isResting = clock.monotonicMs() < (this.#restUntilMs.get(first) ?? 0)
-      if (signal.aborted || isResting || !(await canServe(first, signal))) continue
+      if (signal.aborted || isResting || !(await canServe(first, clock, signal))) continue
       this.#inUse = first
       this.#isInDoubt = false
     }
@@ -221,9 +224,13 @@ export class Servers {
         open.delete(outcome.attempt)
         if ('response' in outcome) return outcome.response
         const { error } = outcome
-        const reason = this.#lost(outcome.link, error)
+        if (kindOf(error) === 'shut out') this.shutOuts.add(error as EtcdError)
+        // A dropped proposal says nothing against its member, so the client stays there.
+        const isDropped = etcdErrorMessage(error) === PROPOSAL_DROPPED
+        const reason = isDropped ? (error as EtcdError) : this.#lost(outcome.link, error)
         const said = reason?.message
-        const isRefused = said === LEARNER_ERROR_MESSAGE || said === REDIRECT_MESSAGE || (said === NO_LEADER && !local)
+        const isRefused =
+          isDropped || said === LEARNER_ERROR_MESSAGE || said === REDIRECT_MESSAGE || (said === NO_LEADER && !local)
         const mayRepeat = repeatable || error instanceof NotSent || isRefused
         const pauseMs = failoverBackoffMs(attempt, this.#links.length)
         if (error instanceof NotSent && error.isLasting) useless = [...useless, outcome.link]
@@ -257,6 +264,9 @@ export class Servers {
       })
     }
     await this.#search.wait(timeoutMs, signal)
+    // Callers with short timeouts end each search before it has replaced a dead connection. A probe outlasts them.
+    if (this.#isInDoubt && (signal?.aborted === true || clock.monotonicMs() >= untilMs))
+      this.#probes.suspect(this.#inUse)
     signal?.throwIfAborted()
     return clock.monotonicMs() < untilMs
   }

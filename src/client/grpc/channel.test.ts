@@ -8,13 +8,13 @@ import { parseEndpoint } from '../../base/index.js'
 import { GrpcChannel } from './channel.js'
 
 /** Returns a channel to a server that never responds, and the server's side of the first connection. */
-async function silentServer(t: Test, scheme: string): Promise<[GrpcChannel, Promise<Socket>]> {
+async function silentServer(t: Test, scheme: string, settings = {}): Promise<[GrpcChannel, Promise<Socket>]> {
   const server = createServer()
   await once(server.listen(0, '127.0.0.1'), 'listening')
   t.teardown(() => void server.close())
   const endpoint = parseEndpoint(`${scheme}://127.0.0.1:${(server.address() as AddressInfo).port}`)
   const accepted = once(server, 'connection').then(([socket]) => (socket as Socket).on('error', () => undefined))
-  return [new GrpcChannel({ clock: { wallMs: Date.now }, endpoint, isDirect: true, settings: {} }), accepted]
+  return [new GrpcChannel({ clock: { wallMs: Date.now }, endpoint, isDirect: true, settings }), accepted]
 }
 
 const closeOf = (socket: Socket): Promise<unknown> => new Promise((resolve) => socket.once('close', resolve).resume())
@@ -26,6 +26,27 @@ t.test('closes a socket that connects after the channel was closed', async (t) =
   t.teardown(() => void unsubscribe('net.client.socket', onDial))
   channel.connect()
   await t.resolves(closeOf(await accepted))
+})
+
+t.test('aborts a dial that the host has not answered', async (t) => {
+  const [channel] = await silentServer(t, 'http', { 'grpc.use_local_subchannel_pool': 1 })
+  const dialed = new Promise<boolean[]>((resolve) => {
+    const onDial = (message: unknown): void =>
+      process.nextTick(() => {
+        const { socket } = message as { socket: Socket }
+        const { connecting } = socket
+        channel.close()
+        resolve([connecting, socket.destroyed])
+      })
+    subscribe('net.client.socket', onDial)
+    t.teardown(() => void unsubscribe('net.client.socket', onDial))
+  })
+  channel.connect()
+  t.strictSame(
+    await dialed,
+    [true, true],
+    'otherwise the fields of grpc-js have changed, and internals.ts has to follow',
+  )
 })
 
 t.test('closes a socket whose handshake is under way', async (t) => {

@@ -15,7 +15,15 @@ import type { ClientEndpoint } from '../../base/index.js'
 import { type Clock, Code, type Codec } from '../../env/index.js'
 import type { TypedMethod } from '../link/link.js'
 import { type ClientTls, withConnectHook, credentialsOf } from './credentials.js'
-import { type Http2Session, onChunk, onEndWithoutStatus, http2SessionOf, directStreamWriter } from './internals.js'
+import { isEndless } from '../link/signals.js'
+import {
+  type Http2Session,
+  abortableDials,
+  onChunk,
+  onEndWithoutStatus,
+  http2SessionOf,
+  directStreamWriter,
+} from './internals.js'
 import type { TargetResolver } from './resolver.js'
 import { routeTo } from './route.js'
 import type { ReplacedConnection } from './dead-connection-detector.js'
@@ -138,6 +146,12 @@ export class GrpcChannel {
         return connector.connect(socket)
       })
       const client = new Client(resolved.target, noting, channelOptions)
+      if (settings['grpc.use_local_subchannel_pool'] !== 1) return client
+      const [close, abortDials] = [client.close.bind(client), abortableDials(client.getChannel())]
+      client.close = () => {
+        close()
+        abortDials()
+      }
       return client
     }
     this.#client = this.#newClient()
@@ -347,7 +361,7 @@ export class GrpcChannel {
     return { responses, close }
   }
 
-  /** Closes the channel. Open calls may still get their responses; a handshake in progress is aborted. */
+  /** Closes the channel. Open calls may still get their responses; a dial or handshake in progress is aborted. */
   close(): void {
     if (stateOf(this.#client) !== connectivityState.READY) for (const socket of this.#dialed) socket.destroy()
     this.#client.close()
@@ -380,7 +394,7 @@ export class GrpcChannel {
   }
 
   #deadline({ timeoutMs = Infinity }: ChannelCallOptions): number {
-    return this.#clock.wallMs() + timeoutMs
+    return isEndless(timeoutMs) ? Infinity : this.#clock.wallMs() + timeoutMs
   }
 }
 

@@ -33,8 +33,8 @@ const SLOWEST_BYTES_PER_MS = 4
  * Closes a replaced connection if the server accepts a new one, but sends no byte on the old one despite a ping. A
  * server that was merely paused answers on both, so its calls survive.
  *
- * This function does not dial; it waits for the next call or probe to do so. A dial to a host that has vanished cannot
- * be canceled, and would keep the process alive for minutes.
+ * This function does not dial; it waits for the next call or probe to do so. A dial to a host that has vanished would
+ * keep the process alive until the client closes.
  */
 export function closeIfDead(old: ReplacedConnection, isConnected: () => boolean, clock: Pick<Clock, 'after'>): void {
   const { socket, requestBytes } = old

@@ -1,4 +1,4 @@
-// Reads private fields of grpc-js to reach the HTTP/2 stream of a call.
+// Reads private fields of grpc-js to reach the HTTP/2 stream of a call, and the dials of a channel.
 //
 // The main use is to detect a stream that a server or proxy ends without a status. grpc-js has no event for this, and
 // waits for the status as long as the client's side is open, which for a watch is forever.
@@ -62,6 +62,44 @@ export const directStreamWriter = (call: object): ((message: Uint8Array) => void
     frame.writeUInt32BE(message.length, 1)
     frame.set(message, 5)
     if (stream.writable) stream.write(frame)
+  }
+}
+
+/** grpc-js' `Http2SubchannelConnector`. It passes `address` to `net.connect` as its options. */
+interface Dialer {
+  tcpConnect(address: object, options: unknown): Promise<unknown>
+}
+
+interface SubchannelPool {
+  getOrCreateSubchannel(...parts: unknown[]): { readonly connector?: Partial<Dialer> }
+}
+
+/**
+ * Returns a function that aborts the TCP connects of a new channel with its own pool of subchannels. grpc-js leaves
+ * them to the kernel when the channel closes, so a host that is off would keep the process alive for minutes.
+ */
+export const abortableDials = (channel: object): (() => void) => {
+  const pool = (channel as { internalChannel?: { subchannelPool?: SubchannelPool } }).internalChannel?.subchannelPool
+  const dials = new Set<AbortController>()
+  const create = pool?.getOrCreateSubchannel?.bind(pool)
+  if (pool === undefined || create === undefined) return () => undefined
+  let isClosed = false
+  pool.getOrCreateSubchannel = (...parts) => {
+    const subchannel = create(...parts)
+    const { connector } = subchannel
+    if (connector?.tcpConnect === undefined || Object.hasOwn(connector, 'tcpConnect')) return subchannel
+    const connect = connector.tcpConnect.bind(connector)
+    connector.tcpConnect = (address, options) => {
+      if (isClosed) return Promise.reject(new Error('the channel is closed'))
+      const dial = new AbortController()
+      dials.add(dial)
+      return connect({ ...address, signal: dial.signal }, options).finally(() => dials.delete(dial))
+    }
+    return subchannel
+  }
+  return () => {
+    isClosed = true
+    for (const dial of dials) dial.abort()
   }
 }
 

@@ -1,19 +1,16 @@
-// The errors after which the client and the commands try again.
+// How the client and the commands try again. `error-kinds.ts` says after which errors an operation does. A single call:
 //
-//   error                                     a write      a read       a stream or task that has started
-//   not sent, NO_LEADER, LEARNER, REDIRECT    repeated     repeated     continues
-//   other UNAVAILABLE, DEADLINE_EXCEEDED      fails (1)    repeated     continues
-//   `REFUSALS`                                fails        fails        fails; see `isRecoverable`
-//   any other code                            fails        fails        continues
+//   error                                                         a write      a read
+//   not sent, NO_LEADER, REDIRECT, PROPOSAL_DROPPED, LEARNER (1)  repeated     repeated
+//   other UNAVAILABLE                                             fails (2)    repeated
+//   any other                                                     fails        fails
 //
-//   (1) The write may have been executed.
-//
-// A watch, lock or task that has not started yet fails on any of `REFUSALS`, so that its caller learns of a mistake.
-// Once started, it also retries errors that may be lifted later, such as a changed password, until its lease ends, its
-// signal aborts or the client closes.
+//   (1) Only with another endpoint, since a member may be a learner for good.
+//   (2) The write may have been executed.
 
 import type { Clock } from '../../env/index.js'
-import { type ErrorCode, EtcdError } from '../api.js'
+import { EtcdError } from '../api.js'
+import { type Stage, passes } from './error-kinds.js'
 import { pause } from './signals.js'
 
 const PAUSE_MS = 50
@@ -28,40 +25,6 @@ export const ALLOW_REDIRECT_HEADERS = { ...REQUIRE_LEADER, 'quorate-has-choice':
 export const REDIRECT_MESSAGE = 'there is no connection available'
 /** The server returns this error before it executes a request that demands a leader. */
 export const NO_LEADER = 'etcdserver: no leader'
-/**
- * A learner returns this error before it executes the request. A member that has lost its data is a learner for a
- * while.
- */
-export const LEARNER_ERROR_MESSAGE = 'etcdserver: rpc not supported for learner'
-/** Errors for an outdated token. A link then logs in again, but only once per call, so callers can still get them. */
-const TOKEN_REFUSED = /invalid auth token|revision of auth store is old/
-
-/** Tells whether the same call may succeed later without intervention. */
-export const isTransient = (error: unknown): error is EtcdError =>
-  error instanceof EtcdError &&
-  (error.code === 'UNAVAILABLE' || error.code === 'DEADLINE_EXCEEDED' || TOKEN_REFUSED.test(error.message))
-
-/** Codes with which the server refuses the request itself. Proxies end long streams with any of the others. */
-const REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
-  'ALREADY_EXISTS',
-  'DATA_LOSS',
-  'FAILED_PRECONDITION',
-  'INVALID_ARGUMENT',
-  'NOT_FOUND',
-  'OUT_OF_RANGE',
-  'PERMISSION_DENIED',
-  'UNAUTHENTICATED',
-  'UNIMPLEMENTED',
-])
-const LIFTABLE = /authentication failed|user name is empty|permission denied/
-
-/** Tells whether a stream was cut or throttled, and not refused. */
-export const isInterruption = (error: unknown): boolean =>
-  isTransient(error) || (error instanceof EtcdError && !REFUSALS.has(error.code))
-
-/** Like `isInterruption`, but also true for errors that an operator can fix: a changed password or a revoked role. */
-export const isRecoverable = (error: unknown): boolean =>
-  isInterruption(error) || (error instanceof EtcdError && LIFTABLE.test(error.message))
 
 export const hasCode = (error: unknown, code: EtcdError['code']): boolean =>
   error instanceof EtcdError && error.code === code
@@ -80,8 +43,10 @@ export interface TransientRetryOptions {
   readonly signal: AbortSignal | undefined
   /** Background work does not keep the process alive while it pauses. */
   readonly isBackground?: boolean | undefined
-  /** Retries after every `isRecoverable` error, not only after transient ones. */
-  readonly isPatient?: boolean | undefined
+  /** Decides which errors pass. Default: `first`. */
+  readonly stage?: Stage | undefined
+  /** Gets each error that passes. */
+  readonly onRetry?: ((error: unknown) => void) | undefined
 }
 
 export const backOffMs = (failures: number, maxMs = PAUSE_MS_MAX): number =>
@@ -101,7 +66,7 @@ export const backOff = (
 }
 
 /**
- * Repeats `attempt` after each transient failure.
+ * Repeats `attempt` after each failure that passes.
  * @throws any other failure, or the reason of the signal
  */
 export async function retryTransient<T>(
@@ -115,8 +80,9 @@ export async function retryTransient<T>(
       return await attempt(failures)
     } catch (error) {
       persistence.signal?.throwIfAborted()
-      const mayPass = persistence.isPatient === true && !channel.closed.aborted ? isRecoverable : isTransient
-      if (!mayPass(error)) throw error
+      // The error of a closed client would pass as an interruption.
+      if (!passes(error, channel.closed.aborted ? 'first' : (persistence.stage ?? 'first'))) throw error
+      persistence.onRetry?.(error)
     }
     await backOff(channel, failures, persistence)
   }

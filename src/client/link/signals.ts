@@ -61,6 +61,12 @@ export const withCombinedSignal = async <T>(
   }
 }
 
+/**
+ * Tells whether a timeout counts as none. Timers of Node.js end after 24 days, and grpc-js throws an uncaught error for
+ * a deadline that is too far away.
+ */
+export const isEndless = (timeoutMs: number): boolean => timeoutMs >= 2 ** 31
+
 export interface PauseEnvironment {
   readonly clock: Pick<Clock, 'after'>
   /** Keeps the process alive until the returned function is called. */

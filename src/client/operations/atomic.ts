@@ -21,7 +21,8 @@ import type {
   PutOptions,
   WriteOptions,
 } from '../api.js'
-import { type ErrorCode, EtcdError } from '../api.js'
+import { EtcdError } from '../api.js'
+import { checkAfterValue } from '../requests/arguments.js'
 import {
   type KeyRange,
   bytesOf,
@@ -35,21 +36,11 @@ import {
 import type { Channel } from '../channel/channel.js'
 import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.js'
 import { guardToCompares, guardsToCompares, conditionFailedError, toRequestOp } from '../requests/requests.js'
-import { backOff, hasCode, isTransient } from '../link/retry.js'
+import { isTransient, wasNotExecuted } from '../link/error-kinds.js'
+import { backOff, hasCode } from '../link/retry.js'
 import { guardedTxn } from '../requests/guarded-txn.js'
 
 const PAUSE_MS_MAX = 64
-/**
- * Errors of a request that was not executed. RESOURCE_EXHAUSTED is not one: the write that exceeds the quota is
- * applied.
- */
-const REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
-  'FAILED_PRECONDITION',
-  'INVALID_ARGUMENT',
-  'NOT_FOUND',
-  'PERMISSION_DENIED',
-  'UNAUTHENTICATED',
-])
 
 type AtomicWrite = Extract<Operation, { readonly put: Data } | { readonly delete: Data }>
 
@@ -70,6 +61,7 @@ export class Transactions {
   }
 
   async run<T>(change: (store: Atomic) => Promise<T> | T, options: WriteOptions = {}): Promise<T> {
+    if (typeof change !== 'function') throw new TypeError('atomically takes a function')
     const {
       signal,
       timeoutMs = this.#channel.timeoutMs,
@@ -187,6 +179,7 @@ class AtomicRun implements Atomic {
 
   put(key: Data, value: Data, options: Pick<PutOptions, 'lease' | 'keepLease'> = {}): void {
     this.#checkUse()
+    checkAfterValue(options)
     const write = { put: bytesOf(key), value: bytesOf(value), ...checkedOptions(options, OPTIONS_BY_CALL.atomicPut) }
     this.#writes.set(nameOf(write.put), write)
   }
@@ -202,11 +195,14 @@ class AtomicRun implements Atomic {
   }
 
   /**
-   * Writes the changes; returns false after a conflict. A read-only run sends nothing, since it read one revision.
+   * Writes the changes; returns false after a conflict. A read-only run has no conflicts, since it read one revision.
    * @throws EtcdError that tells whether the outcome is unknown, or the reason of the caller's signal `given`
    */
   async commit(guards: etcdserverpb.Compare[], given: AbortSignal | undefined): Promise<boolean> {
-    if (this.#writes.size === 0) return true
+    if (this.#writes.size === 0) {
+      await this.#checkGuards(guards)
+      return true
+    }
     const revision = await this.#revision
     const compares = revision === undefined ? [] : this.#compares(revision)
     const request = guardedTxn([...guards, ...compares], [...this.#writes.values()].map(toRequestOp))
@@ -223,21 +219,26 @@ class AtomicRun implements Atomic {
         break
       } catch (error) {
         given?.throwIfAborted()
-        if (!(error instanceof EtcdError) || (lost === undefined && REFUSALS.has(error.code))) throw error
+        if (!(error instanceof EtcdError) || (lost === undefined && wasNotExecuted(error))) throw error
         lost ??= error
         if (!isRepeatable || !isTransient(error) || signal?.aborted === true) break
       }
       if (failures > 0) await backOff(this.#channel, failures - 1, { signal })
     }
     if (lost !== undefined) throw new EtcdError(lost.code, `the outcome of the commit is unknown: ${lost.message}`)
-    if (guards.length > 0 && !(await this.#send(guardedTxn(guards, [])))) throw conditionFailedError()
+    await this.#checkGuards(guards)
     return false
   }
 
-  async #send(request: etcdserverpb.TxnRequest): Promise<boolean> {
+  async #checkGuards(guards: etcdserverpb.Compare[]): Promise<void> {
+    if (guards.length > 0 && !(await this.#send(guardedTxn(guards, []), true))) throw conditionFailedError()
+  }
+
+  async #send(request: etcdserverpb.TxnRequest, repeatable = false): Promise<boolean> {
     const { KVService } = etcdserverpb
     try {
-      return (await this.#channel.unary(KVService, KVService.methods.txn, request, this.#limits)).succeeded
+      return (await this.#channel.unary(KVService, KVService.methods.txn, request, { ...this.#limits, repeatable }))
+        .succeeded
     } catch (error) {
       if (hasCode(error, 'OUT_OF_RANGE')) return false
       throw error

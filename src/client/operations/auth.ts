@@ -6,6 +6,7 @@ import type { CallOptions, Keys } from '../api.js'
 import { type KeyRange, textOrBytes, singleKeyRange, prefixToKeyRange, toKeyRange } from '../requests/data.js'
 import type { TypedMethod } from '../link/link.js'
 import type { Channel } from '../channel/channel.js'
+import { checkText, describe } from '../requests/arguments.js'
 import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.js'
 
 const { AuthService } = etcdserverpb
@@ -21,11 +22,14 @@ const ACCESSES: Readonly<Record<Access, number>> = {
 /**
  * Replaces lone surrogates in a request's strings, as sending it over a network would. Passed unchanged to an
  * in-process server, they would become invalid UTF-8 in the Raft log, which crashes etcd 3.7 members.
+ * @throws TypeError for a name or password that is no string
  */
 const sendable = <Req>(request: Req): Req => {
   const fields = request as Record<string, unknown>
-  for (const [name, value] of Object.entries(fields))
-    if (typeof value === 'string') fields[name] = Buffer.from(value).toString()
+  for (const name of ['name', 'user', 'role', 'password'].filter((each) => each in fields)) {
+    checkText(name, fields[name])
+    fields[name] = Buffer.from(fields[name] as string).toString()
+  }
   return request
 }
 
@@ -47,8 +51,9 @@ export const createAuthApi = (channel: Channel): AuthApi => {
     void (await channel.unary(AuthService, method, sendable(request), checkedOptions(options, OPTIONS_BY_CALL.call)))
 
   const allow = (role: string, access: Access, keys: KeyRange, options?: CallOptions): Promise<void> => {
+    if (typeof access !== 'string' || !Object.hasOwn(ACCESSES, access))
+      throw new TypeError(`access is one of read, write and readwrite, not ${describe(access)}`)
     const permType = ACCESSES[access]
-    if (permType === undefined) throw new TypeError(`access is one of read, write and readwrite, not ${String(access)}`)
     const perm = Object.assign(new authpb.Permission(), { permType, ...keys })
     const request = Object.assign(new etcdserverpb.AuthRoleGrantPermissionRequest(), { name: role, perm })
     return change(methods.roleGrantPermission, request, options)
@@ -65,7 +70,10 @@ export const createAuthApi = (channel: Channel): AuthApi => {
       (await read(methods.authStatus, new etcdserverpb.AuthStatusRequest(), options)).enabled,
     users: async (options) => (await read(methods.userList, new etcdserverpb.AuthUserListRequest(), options)).users,
     addUser: (name, password, options) => {
-      const request = Object.assign(new etcdserverpb.AuthUserAddRequest(), { name, password: password ?? '' })
+      const request = Object.assign(new etcdserverpb.AuthUserAddRequest(), {
+        name,
+        password: password === undefined ? '' : password,
+      })
       request.options = Object.assign(new authpb.UserAddOptions(), { noPassword: password === undefined })
       return change(methods.userAdd, request, options)
     },

@@ -4,6 +4,7 @@ import type { MemberId } from '../../base/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import type { ClusterApi, MemberInfo } from '../api/admin-api.js'
 import { type CallOptions, EtcdError } from '../api.js'
+import { memberIdOf, peerUrlsOf } from '../requests/arguments.js'
 import { withToJson } from '../requests/data.js'
 import type { TypedMethod, ServiceName, UnaryOptions } from '../link/link.js'
 import type { Channel } from '../channel/channel.js'
@@ -52,25 +53,28 @@ export const createClusterApi = (channel: Channel): ClusterApi => {
     },
     addMember: async (peerUrls, given = {}) => {
       const { isLearner = false, ...options } = checkedOptions(given, OPTIONS_BY_CALL.addMember)
-      const request = Object.assign(new etcdserverpb.MemberAddRequest(), { peerUrls: [...peerUrls], isLearner })
+      const request = Object.assign(new etcdserverpb.MemberAddRequest(), { peerUrls: peerUrlsOf(peerUrls), isLearner })
       const { member } = await cluster(methods.memberAdd, request, options)
       return infoOf(member ?? new etcdserverpb.Member())
     },
     removeMember: async (id, options) => {
-      const request = Object.assign(new etcdserverpb.MemberRemoveRequest(), { id })
+      const request = Object.assign(new etcdserverpb.MemberRemoveRequest(), { id: memberIdOf(id) })
       await cluster(methods.memberRemove, request, options)
     },
     updateMember: async (id, peerUrls, options) => {
-      const request = Object.assign(new etcdserverpb.MemberUpdateRequest(), { id, peerUrls: [...peerUrls] })
+      const request = Object.assign(new etcdserverpb.MemberUpdateRequest(), {
+        id: memberIdOf(id),
+        peerUrls: peerUrlsOf(peerUrls),
+      })
       await cluster(methods.memberUpdate, request, options)
     },
     promoteMember: async (id, options) => {
-      const request = Object.assign(new etcdserverpb.MemberPromoteRequest(), { id })
+      const request = Object.assign(new etcdserverpb.MemberPromoteRequest(), { id: memberIdOf(id) })
       await cluster(methods.memberPromote, request, options)
     },
     moveLeader: async (to, options) => {
       const request = new etcdserverpb.MoveLeaderRequest()
-      request.targetId = to as MemberId
+      request.targetId = memberIdOf(to) as MemberId
       await maintenance(moveLeader, request, options)
     },
     disarm: async (options) => {

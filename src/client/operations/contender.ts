@@ -8,7 +8,7 @@
 // Any state leads to `ended`: the caller gives up or releases, the lease or the key is lost, or the client closes. The
 // signal aborts first, and then the key is withdrawn (`queue-key.ts`).
 
-import { hexId, untilAborted } from '../../base/index.js'
+import { errorText, hexId, untilAborted } from '../../base/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import {
   type Data,
@@ -20,16 +20,19 @@ import {
   type Lock,
   type TurnOptions,
 } from '../api.js'
+import { queueName } from '../requests/arguments.js'
 import { bytesOf, singleKeyRange, prefixToKeyRange } from '../requests/data.js'
 import { type HistoryPosition, checkNotRestored, historyPositionOf } from '../requests/history.js'
-import { checkLockKeyHasLease, leaderOf } from './leader.js'
+import { checkLockKeyHasLease, inTheWayError, leaderOf } from './leader.js'
 import { ClientLease } from './lease.js'
 import type { Channel } from '../channel/channel.js'
 import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.js'
 import { DedicatedLeaseKey, type LockQueueKey } from '../channel/queue-key.js'
-import { guardToCompares, firstKeyValue, toRequestOp } from '../requests/requests.js'
+import { refusalReporter } from '../channel/reports.js'
+import { WHOLE_KEY, guardToCompares, firstKeyValue, toRequestOp } from '../requests/requests.js'
+import type { Stage } from '../link/error-kinds.js'
 import { type TransientRetryOptions, hasCode, retryTransient } from '../link/retry.js'
-import { onAbort, withCombinedSignal } from '../link/signals.js'
+import { isEndless, onAbort, withCombinedSignal } from '../link/signals.js'
 import { ClientWatch } from './watch.js'
 
 const { KVService, TxnRequest } = etcdserverpb
@@ -40,8 +43,17 @@ const JOIN_MS = 1_000
 /** Longest time for which a failing `lock` or `elect` waits for its key to be removed. */
 const LEAVE_MS = 1_000
 
+/** Settings of the campaigns of `lead`. */
+interface Leading {
+  /** Share of the TTL by which the signal aborts before the lease expires. */
+  readonly margin: number
+  /** Runs when the server has let the candidate write its key and read the queue. */
+  readonly onQueued: () => void
+}
+
 /** A request for a lock or a leadership. Without `waits`, as in `tryLock`, it joins the queue only if that is empty. */
-interface Claim {
+interface Claim extends Partial<Leading> {
+  readonly kind: 'lock' | 'election'
   readonly name: string
   readonly value: Data
   readonly waits: boolean
@@ -55,9 +67,9 @@ export const lock = async (
 ): Promise<Lock> => {
   const options = checkedOptions(given, OPTIONS_BY_CALL.lock)
   const { timeoutMs = channel.timeoutMs, signal } = options
-  const claim = { name, value: '', waits: true }
+  const claim = { kind: 'lock', name: queueName(name), value: '', waits: true } as const
   return lockOf(
-    (await channel.within({ signal, timeoutMs }, (over) => contend(client, channel, claim, options, over)))!,
+    (await channel.within({ signal, timeoutMs }, (over) => contend(client, channel, claim, options, over, timeoutMs)))!,
   )
 }
 
@@ -70,17 +82,19 @@ export const tryLock = async (
 ): Promise<Lock | undefined> => {
   const options = checkedOptions(given, OPTIONS_BY_CALL.lock)
   const { timeoutMs = channel.timeoutMs, signal } = options
+  const claim = { kind: 'lock', name: queueName(name), value: '', waits: false } as const
   return channel.within({ signal, timeoutMs }, async (over) => {
     // Checks first whether the lock is taken. Most attempts end here, which saves granting a lease.
-    if ((await leaderOf(channel, name, { signal: over, timeoutMs })).leader !== undefined) return undefined
-    const contender = await contend(client, channel, { name, value: '', waits: false }, options, over)
+    if ((await leaderOf(channel, claim.name, { signal: over, timeoutMs })).leader !== undefined) return undefined
+    const contender = await contend(client, channel, claim, options, over)
     return contender && lockOf(contender)
   })
 }
 
 /** Returns the properties that `Lock` and `Leadership` have in common. */
-const handleOf = (contender: Contender): Omit<Lock, 'release'> => ({
+const handleOf = (contender: Contender): Omit<Lock, 'release'> & { readonly [WHOLE_KEY]: Data } => ({
   key: contender.key,
+  [WHOLE_KEY]: contender.wholeKey,
   revision: contender.revision,
   get signal() {
     return contender.signal
@@ -95,6 +109,8 @@ const lockOf = (contender: Contender): Lock =>
 /** An election that was won. */
 export interface Campaign {
   readonly leadership: Leadership
+  /** Tells whether the lease has expired. This ignores its margin, and aborts no signal. */
+  hasExpired(): boolean
   /** Stops renewing the leadership without resigning, so that it lasts until its TTL. */
   abandon(reason: EtcdError): void
 }
@@ -105,9 +121,10 @@ export const campaign = async (
   name: string,
   value: Data,
   given: TurnOptions = {},
+  leading?: Leading,
 ): Promise<Campaign> => {
   const options = checkedOptions(given, OPTIONS_BY_CALL.lock)
-  const claim = { name, value: bytesOf(value), waits: true }
+  const claim = { kind: 'election', name: queueName(name), value: bytesOf(value), waits: true, ...leading } as const
   const contender = (await channel.within(options, (over) => contend(client, channel, claim, options, over)))!
   const { key, revision, lease } = contender
   const proclaim = async (next: Data): Promise<void> => {
@@ -116,32 +133,37 @@ export const campaign = async (
   }
   return {
     leadership: Object.assign(handleOf(contender), { proclaim, resign: () => contender.release() }),
+    hasExpired: () => contender.hasExpired,
     abandon: (reason) => contender.abandon(reason),
   }
 }
 
 /**
  * Joins the queue and waits to be first. Returns undefined only if the claim does not wait and the queue is taken.
- * `over` cancels the wait, but does not release a lock that is already held.
+ * `over` cancels the wait, but does not release a lock that is already held. It aborts after `limitMs`.
  */
 async function contend(
   client: EtcdClient,
   channel: Channel,
   claim: Claim,
-  { ttl, lease: session, timeoutMs }: TurnOptions,
+  { ttl, lease: session, timeoutMs, signal }: TurnOptions,
   over: AbortSignal | undefined,
+  limitMs = timeoutMs ?? Infinity,
 ): Promise<Contender | undefined> {
   if (session !== undefined && ttl !== undefined) throw new TypeError('ttl is that of the lease, if there is one')
   const lease = session ?? (await client.lease(ttl ?? TTL_S, { signal: over, timeoutMs }))
-  const contender = new Contender(channel, claim, lease, session === undefined)
+  if (claim.margin !== undefined && lease instanceof ClientLease) lease.keepMargin(claim.margin)
+  const contender = new Contender(channel, claim, lease, session === undefined, limitMs)
   // Removes the key if the client closes while waiting. Otherwise it would block the queue until its lease expires.
   const leave = (reason: EtcdError): Promise<void> => contender.leave(reason)
   channel.life.onEnding.add(leave)
   try {
     if (await contender.take(over)) return contender
   } catch (error) {
+    const isLate = over?.aborted === true && error === over.reason && signal?.aborted !== true
+    const failure = (isLate ? contender.heldError() : undefined) ?? error
     await contender.giveUp()
-    throw error
+    throw failure
   } finally {
     channel.life.onEnding.delete(leave)
   }
@@ -158,6 +180,15 @@ class Contender {
   revision = 0
   readonly #channel: Channel
   readonly #claim: Claim
+  /** Longest wait for the turn. */
+  readonly #limitMs: number
+  /** The lease, unless another copy of this package has granted it. */
+  readonly #knownLease: ClientLease | undefined
+  readonly #onRetry: (error: unknown) => void
+  /** The key before this one, while the claim waits for it. */
+  #previous: KeyValue | undefined
+  /** The newest watch of `#untilDeleted`. */
+  #watch: ClientWatch | undefined
   readonly #over = new AbortController()
   #state: State = 'joining'
   /** Handle for withdrawing the key. On a shared lease it is undefined until the key is reserved. */
@@ -165,11 +196,14 @@ class Contender {
   #joined: Promise<unknown> | undefined
   readonly #unlisten: (() => void) | undefined
 
-  constructor(channel: Channel, claim: Claim, lease: Lease, ownsLease: boolean) {
+  constructor(channel: Channel, claim: Claim, lease: Lease, ownsLease: boolean, limitMs: number) {
     this.key = `${claim.name}/${hexId(lease.id)}`
     this.lease = lease
     this.#channel = channel
     this.#claim = claim
+    this.#limitMs = limitMs
+    this.#knownLease = lease instanceof ClientLease ? lease : undefined
+    this.#onRetry = refusalReporter(channel, `the ${claim.kind}`, claim.name)
     if (ownsLease) this.#queueKey = new DedicatedLeaseKey(channel, lease)
     this.#unlisten = onAbort([lease.signal, channel.closed], (reason) => this.#lose(reason))
   }
@@ -182,6 +216,24 @@ class Contender {
     return this.#over.signal
   }
 
+  get wholeKey(): Uint8Array {
+    return Buffer.concat([this.#channel.prefix, bytesOf(this.key)])
+  }
+
+  /** Tells whether the key has ended with its lease, or will without this client. */
+  get hasExpired(): boolean {
+    return this.#knownLease?.isOver === true
+  }
+
+  /** Returns the error for a wait that has timed out behind another key; undefined if the server was not answering. */
+  heldError(): EtcdError | undefined {
+    const [previous, { kind, name }] = [this.#previous, this.#claim]
+    if (previous === undefined || this.#watch?.isStale === true) return undefined
+    const state = kind === 'lock' ? 'is still held' : 'still has another leader'
+    const cause = this.#isStranger(previous) ? `: ${inTheWayError(previous.key, name).message}` : ''
+    return new EtcdError('DEADLINE_EXCEEDED', `the ${kind} ${name} ${state} after ${this.#limitMs} ms${cause}`)
+  }
+
   /** Resolves with true once the lock is held, or with false if the queue is taken and the claim does not wait. */
   take(over: AbortSignal | undefined): Promise<boolean> {
     return withCombinedSignal([this.signal, over], async (signal) => {
@@ -191,6 +243,7 @@ class Contender {
       const first = await this.#wait(joined, signal)
       if (first === undefined) return false
       this.#enter('holding', signal)
+      this.#knownLease?.turns.add(this)
       this.#hold(first).catch((error: unknown) => this.#lose(error))
       return true
     })
@@ -210,22 +263,33 @@ class Contender {
     await this.#queueKey?.withdraw(true)
   }
 
-  /** Ends the claim, and resolves when its key is gone. Idempotent. */
+  /**
+   * Ends the claim, and resolves when its key is gone or its lease has expired. Idempotent. An expired lease is still
+   * revoked if a server responds soon, since an election of the servers extends it.
+   */
   async release(): Promise<void> {
+    if (this.hasExpired) return this.giveUp()
+    await this.#withdraw().catch((error: unknown) => {
+      if (!this.hasExpired) throw error
+    })
+  }
+
+  async #withdraw(): Promise<void> {
     this.#end(new EtcdError('CANCELLED', 'the turn has ended'))
     await this.#queueKey?.withdraw()
+    this.#knownLease?.turns.delete(this)
   }
 
   /** Ends the claim, and leaves its key to the expiry of the lease. A later `release` does nothing. */
   abandon(reason: EtcdError): void {
     this.#queueKey = undefined
     this.#end(reason)
-    if (this.lease instanceof ClientLease) this.lease.abandon(reason)
+    this.#knownLease?.abandon(reason)
   }
 
   /** Like `release`, but waits at most `LEAVE_MS` and never throws. The withdrawal continues in the background. */
   async giveUp(): Promise<void> {
-    const released = this.release()
+    const released = this.#withdraw()
     await this.#channel.within({ timeoutMs: LEAVE_MS }, (late) => untilAborted(late, released)).catch(() => undefined)
   }
 
@@ -251,6 +315,12 @@ class Contender {
     this.#end(reason)
     // If the lease has ended, the server deletes the key, so it need not be withdrawn.
     if (wasHolding && !this.lease.signal.aborted) this.release().catch(() => undefined)
+    // CANCELLED: the program itself has closed the client, or revoked the lease.
+    if (!wasHolding || hasCode(reason, 'CANCELLED')) return
+    const { kind, name, margin } = this.#claim
+    const message = `the ${kind === 'lock' ? kind : 'leadership of'} ${name} is lost: ${errorText(reason)}`
+    // Only `lead` warns, since it goes on by itself. The callers of `lock` and `elect` handle their signal.
+    this.#channel.report({ type: 'lost', level: margin === undefined ? 'info' : 'warn', name, message, error: reason })
   }
 
   /** Creates the key. Returns undefined if a claim that does not wait finds the queue taken. */
@@ -304,13 +374,32 @@ class Contender {
    * older key exists and the claim does not wait.
    */
   async #wait(joined: HistoryPosition, signal: AbortSignal): Promise<HistoryPosition | undefined> {
-    for (let isPatient = false; ; isPatient = true) {
-      const { position, previous } = await this.#readQueue(joined, { signal, isPatient })
+    const { name, waits, onQueued } = this.#claim
+    let stranger: string | undefined
+    for (let stage: Stage = 'first'; ; stage = 'patient') {
+      const { position, previous } = await this.#readQueue(joined, { signal, stage })
+      onQueued?.()
       if (previous === undefined) return position
-      if (!this.#claim.waits) return undefined
-      checkLockKeyHasLease(previous, this.#claim.name)
+      if (!waits) return undefined
+      checkLockKeyHasLease(previous, name)
+      if (this.#isStranger(previous) && previous.key !== stranger) this.#reportStranger((stranger = previous.key))
+      this.#previous = previous
       await this.#untilDeleted(previous.keyBytes, position, { signal })
+      this.#previous = undefined
     }
+  }
+
+  /** Tells whether a key in the queue is no contender's: it is data, or belongs to a lock with a longer name. */
+  #isStranger({ key, lease }: KeyValue): boolean {
+    return key !== `${this.#claim.name}/${hexId(lease)}`
+  }
+
+  #reportStranger(key: string): void {
+    const { kind, name } = this.#claim
+    const error = inTheWayError(key, name)
+    const message = `the ${kind} ${name} waits, because ${error.message}; give one of the two another name`
+    // Programs do lock `orders` to wait for `orders/42`. If such a wait times out, its error names the key.
+    this.#channel.report({ type: 'blocked', level: isEndless(this.#limitMs) ? 'warn' : 'info', name, message, error })
   }
 
   /**
@@ -318,7 +407,7 @@ class Contender {
    * @throws the reason why the claim is lost
    */
   async #hold(first: HistoryPosition): Promise<never> {
-    const persistence = { signal: this.signal, isBackground: true, isPatient: true }
+    const persistence = { signal: this.signal, isBackground: true, stage: 'patient' } as const
     for (let position = first; ; { position } = await this.#readQueue(position, persistence)) {
       if (await this.#untilDeleted(this.key, position, persistence)) throw this.#gone()
     }
@@ -343,7 +432,7 @@ class Contender {
     request.compare = guardToCompares({ key: this.key, createRevision: this.revision })
     request.success = [before]
     const options = { signal: persistence.signal, repeatable: true }
-    const response = await retryTransient(this.#channel, persistence, () =>
+    const response = await retryTransient(this.#channel, { ...persistence, onRetry: this.#onRetry }, () =>
       this.#channel.unary(KVService, KVService.methods.txn, request, options),
     )
     const position = historyPositionOf(response)
@@ -358,10 +447,10 @@ class Contender {
     after: HistoryPosition,
     { signal, isBackground }: TransientRetryOptions,
   ): Promise<boolean> {
-    const internal = { after, isBackground, isPatient: true }
+    const internal = { after, isBackground, stage: 'patient', onRetry: this.#onRetry } as const
+    this.#watch = new ClientWatch(this.#channel, singleKeyRange(key), { signal, only: 'delete' }, internal)
     try {
-      for await (const _ of new ClientWatch(this.#channel, singleKeyRange(key), { signal, only: 'delete' }, internal))
-        return true
+      for await (const _ of this.#watch) return true
     } catch (error) {
       if (!hasCode(error, 'OUT_OF_RANGE')) throw error
     }

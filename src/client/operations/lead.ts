@@ -5,15 +5,17 @@
 //
 // The next campaign begins only when the work has ended, so one call never runs its work twice at once.
 
-import { untilAborted } from '../../base/index.js'
+import { errorText, untilAborted } from '../../base/index.js'
 import { type EtcdClient, EtcdError, type LeadOptions, type Leadership } from '../api.js'
 import type { Channel } from '../channel/channel.js'
-import { backOff, hasCode, isInterruption, isTransient, etcdErrorMessage } from '../link/retry.js'
+import { type Stage, campaignPasses, isTransient, kindOf, passes } from '../link/error-kinds.js'
+import { backOff, etcdErrorMessage } from '../link/retry.js'
 import { onAbort, withCombinedSignal } from '../link/signals.js'
-import { isHistoryLost } from '../requests/history.js'
+import { queueName } from '../requests/arguments.js'
 import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.js'
 import { conditionFailedError } from '../requests/requests.js'
 import { type Campaign, NOT_LEADER, campaign } from './contender.js'
+import { RENEWED_TOO_LATE } from './lease.js'
 
 /**
  * Time that a closing client waits for the work of `lead` to end. Docker kills a container 10 s after its stop signal.
@@ -21,18 +23,24 @@ import { type Campaign, NOT_LEADER, campaign } from './contender.js'
 export const GRACE_MS = 5000
 /** Longest wait of `lead` for a resignation. The client then keeps trying in the background until the lease expires. */
 const RESIGN_MS = 2000
+/** Share of the TTL that work has to end in, between the abort of its signal and the earliest start of a successor. */
+const MARGIN = 1 / 5
 
 type Work<T> = (leadership: Leadership) => Promise<T> | T
 
 export const clientClosingError = (): EtcdError => new EtcdError('CANCELLED', 'the client is closing')
 
-/** A `value` or a `ttl` beyond the server's limit. Its code is also that of a full disk, or of a compaction. */
-const TOO_LARGE = /larger than max|too large/
+/** The end of one run of the work: its result, or the reason why it has to be done again. */
+type Outcome<T> = { readonly result: T } | { readonly cause: unknown; readonly isLost: boolean }
 
-/** Tells whether a failed campaign may succeed later. NOT_FOUND: the lease or the key was lost during the wait. */
-const mayPass = (error: unknown): boolean =>
-  (isInterruption(error) || hasCode(error, 'NOT_FOUND') || isHistoryLost(error)) &&
-  !TOO_LARGE.test(etcdErrorMessage(error))
+const remedyFor = (cause: unknown, isLost: boolean): string => {
+  if (!isLost) return 'catch this error in the work if it should not run again'
+  if (etcdErrorMessage(cause).startsWith(RENEWED_TOO_LATE))
+    return 'move blocking code to a worker thread, or set the option ttl to twice the longest pause or outage'
+  return isTransient(cause)
+    ? 'set the option ttl to twice the longest outage'
+    : 'check what has deleted its key, revoked its lease or changed its credentials'
+}
 
 /** One call of `lead`. */
 export class LeaderWorkLoop {
@@ -48,8 +56,9 @@ export class LeaderWorkLoop {
     this.#channel = channel
   }
 
-  run<T>(name: string, work: Work<T>, given: LeadOptions | undefined): Promise<T | undefined> {
+  run<T>(givenName: string, work: Work<T>, given: LeadOptions | undefined): Promise<T | undefined> {
     if (typeof work !== 'function') throw new TypeError('lead takes a name, and then a function')
+    const name = queueName(givenName)
     const { signal, ...options } = checkedOptions(given ?? {}, OPTIONS_BY_CALL.lead)
     const stops = [signal, this.#closing.signal, this.#channel.closed]
     const running = withCombinedSignal(stops, (stop) => this.#repeat(name, work, options, stop))
@@ -69,17 +78,39 @@ export class LeaderWorkLoop {
   }
 
   async #repeat<T>(name: string, work: Work<T>, { value = '', ttl }: LeadOptions, stop: AbortSignal) {
-    const { clock } = this.#channel
+    const { clock, report } = this.#channel
+    let stage: Stage = 'opening'
+    /** Text of the last campaign's failure. During a long outage, only its first report warns. */
+    let problem: string | undefined
+    const leading = { margin: MARGIN, onQueued: () => void (stage = 'patient') }
+    const onFailure = (error: unknown): undefined => {
+      if (stop.aborted) return
+      if (!campaignPasses(error, stage)) throw error
+      if (stage === 'opening') stage = 'started'
+      const level = problem === errorText(error) ? 'info' : 'warn'
+      problem = errorText(error)
+      report({
+        type: 'failed',
+        level,
+        name,
+        message: `the campaign for ${name} has failed, and is repeated: ${problem}`,
+        error,
+      })
+    }
     for (let failures = 0; !stop.aborted; failures++) {
-      const won = await campaign(this.#client, this.#channel, name, value, { ttl, signal: stop }).catch(
-        (error: unknown) => {
-          if (!stop.aborted && !mayPass(error)) throw error
-        },
+      const won = await campaign(this.#client, this.#channel, name, value, { ttl, signal: stop }, leading).catch(
+        onFailure,
       )
       if (won !== undefined) {
+        problem = undefined
         const startedMs = clock.monotonicMs()
-        const done = await this.#work(won, work, stop)
-        if (done !== undefined) return done.result
+        const outcome = await this.#work(won, work, stop)
+        if ('result' in outcome) return outcome.result
+        if (stop.aborted) break
+        const { cause, isLost } = outcome
+        const why = `${isLost ? 'its leadership was lost' : 'it has failed'}: ${errorText(cause)}`
+        const message = `the work of ${name} will run again, because ${why}; ${remedyFor(cause, isLost)}`
+        report({ type: 'repeated', level: 'warn', name, message, error: cause })
         if (clock.monotonicMs() - startedMs > RESIGN_MS) failures = 0
       }
       await backOff(this.#channel, failures, { signal: stop })
@@ -87,8 +118,7 @@ export class LeaderWorkLoop {
     return undefined
   }
 
-  /** Returns undefined if the work was interrupted, and so has to be done again. */
-  async #work<T>(won: Campaign, work: Work<T>, stop: AbortSignal): Promise<{ readonly result: T } | undefined> {
+  async #work<T>(won: Campaign, work: Work<T>, stop: AbortSignal): Promise<Outcome<T>> {
     const { leadership } = won
     const over = new AbortController()
     const unlisten = onAbort([leadership.signal, stop], (reason) => over.abort(reason))
@@ -109,16 +139,20 @@ export class LeaderWorkLoop {
     const isCutShort = (): boolean => signal().aborted && resignation === undefined
     const handle = { ...leadership, ended, resign, [Symbol.asyncDispose]: resign }
     this.#won = won
+    const lost = (cause: unknown = over.signal.reason): Outcome<T> => ({ cause, isLost: true })
     try {
-      if (isCutShort()) return undefined
+      if (isCutShort()) return lost()
       const result = await work(Object.defineProperty(handle, 'signal', { get: signal }))
-      return isCutShort() ? undefined : { result }
+      // Work that blocked into the margin and then returned was never told to stop, and no successor has begun.
+      const isInTime = !over.signal.aborted && !won.hasExpired()
+      return !isInTime && isCutShort() ? lost() : { result }
     } catch (error) {
-      if (isCutShort() || isTransient(error)) return undefined
+      if (isCutShort()) return lost()
+      if (this.#isOutage(error)) return { cause: error, isLost: false }
       // A write with `{ if: leadership }` can fail before the watch reports the loss. Any other failed condition gives
       // the same error, so the leader's key decides.
       const isUnmet = [conditionFailedError().message, NOT_LEADER].includes(etcdErrorMessage(error))
-      if (isUnmet && (await (resignation?.wasDeposed ?? this.#isDeposed(leadership)))) return undefined
+      if (isUnmet && (await (resignation?.wasDeposed ?? this.#isDeposed(leadership)))) return lost(error)
       throw error
     } finally {
       this.#won = undefined
@@ -128,9 +162,17 @@ export class LeaderWorkLoop {
     }
   }
 
+  /** A learner or a changed password is an outage only for this client. For another one, it may be the work's mistake. */
+  #isOutage(error: unknown): boolean {
+    return isTransient(error) || (kindOf(error) === 'shut out' && this.#channel.shutOuts.has(error as EtcdError))
+  }
+
   /** Reads whether the leader's key is gone. An outage counts as a loss. */
   #isDeposed({ key, revision }: Leadership): Promise<boolean> {
-    return this.#client.get(key).then((found) => found?.createRevision !== revision, isTransient)
+    return this.#client.get(key).then(
+      (found) => found?.createRevision !== revision,
+      (error: unknown) => passes(error, 'started'),
+    )
   }
 
   async #waitFor(work: Promise<unknown>, timeoutMs: number): Promise<void> {

@@ -1,11 +1,14 @@
 // Reads and observes the head of a queue (`contender.ts`): the holder of a lock, or the leader of an election.
 
 import { type CallOptions, EtcdError, type KeyValue } from '../api.js'
-import { singleKeyRange, prefixToKeyRange } from '../requests/data.js'
-import { type HistoryPosition, isHistoryLost, historyPositionOf } from '../requests/history.js'
+import { queueName } from '../requests/arguments.js'
+import { singleKeyRange, prefixToKeyRange, withToJson } from '../requests/data.js'
+import { type HistoryPosition, historyPositionOf } from '../requests/history.js'
 import type { Channel } from '../channel/channel.js'
 import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.js'
 import { firstKeyValue, readRange } from '../requests/requests.js'
+import { refusalReporter } from '../channel/reports.js'
+import { type Stage, isHistoryLost } from '../link/error-kinds.js'
 import { retryTransient } from '../link/retry.js'
 import { ClientWatch } from './watch.js'
 
@@ -15,11 +18,14 @@ import { ClientWatch } from './watch.js'
  */
 export const checkLockKeyHasLease = ({ key, lease }: KeyValue, name: string): void => {
   if (lease !== 0n) return
-  throw new EtcdError(
+  throw inTheWayError(key, name)
+}
+
+export const inTheWayError = (key: string, name: string): EtcdError =>
+  new EtcdError(
     'FAILED_PRECONDITION',
     `the key ${key} is in the way: all keys below ${name}/ wait for the lock or election ${name}`,
   )
-}
 
 /** Returns the oldest key, which belongs to the leader. */
 export const leaderOf = async (
@@ -40,13 +46,15 @@ export const leaderOf = async (
 
 export async function* observe(
   channel: Channel,
-  name: string,
+  given: string,
   options: Pick<CallOptions, 'signal'> = {},
 ): AsyncGenerator<KeyValue, void, void> {
   const { signal } = checkedOptions(options, OPTIONS_BY_CALL.signal)
+  const name = queueName(given)
+  const onRetry = refusalReporter(channel, 'the observer of', name)
   let told: KeyValue | undefined
-  for (let isPatient = false; ; isPatient = true) {
-    const { leader, position } = await retryTransient(channel, { signal, isPatient }, () =>
+  for (let stage: Stage = 'first'; ; stage = 'patient') {
+    const { leader, position } = await retryTransient(channel, { signal, stage, onRetry }, () =>
       leaderOf(channel, name, { signal }),
     )
     // Tests for a different revision, not a higher one: a new leader often wrote its key before the previous leader's
@@ -56,12 +64,12 @@ export async function* observe(
     // Other candidates do not change the leader, so watch only the leader's key.
     const keys = leader === undefined ? prefixToKeyRange(`${name}/`) : singleKeyRange(leader.keyBytes)
     let isClosed = true
-    const watch = new ClientWatch(channel, keys, { signal }, { after: position, isPatient: true })
+    const watch = new ClientWatch(channel, keys, { signal }, { after: position, stage: 'patient', onRetry })
     try {
       for await (const { type, previous: _, ...found } of watch) {
         isClosed = leader !== undefined && type === 'put'
         if (!isClosed) break
-        yield (told = found)
+        yield (told = withToJson(found))
       }
     } catch (error) {
       if (!isHistoryLost(error)) throw error

@@ -1,5 +1,8 @@
 // Keeps a lease alive by renewing it after a third of its TTL. It is lost when the server no longer knows it, or when
 // no server was reached before it expired.
+//
+// A lease with a margin counts as lost that much earlier, and is renewed that much earlier too. So it outlasts the same
+// outages: two thirds of its TTL.
 
 import { type LeaseId, untilAborted } from '../../base/index.js'
 import type { Timer } from '../../env/index.js'
@@ -13,13 +16,17 @@ import {
   type LeaseStatusOptions,
 } from '../api.js'
 import { textOrBytes, withToJson } from '../requests/data.js'
+import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.js'
 import type { Channel } from '../channel/channel.js'
 import type { RenewalResult } from '../channel/renewals.js'
 import { hasCode } from '../link/retry.js'
 import { onAbort } from '../link/signals.js'
 
 const RETRY_MS = 500
+export const RENEWED_TOO_LATE = 'the lease was renewed too late'
 const NOT_FOUND = 'etcdserver: requested lease not found'
+/** Share of the TTL by which a timer must be late, so that a loss is blamed on this process. */
+const STALL_SHARE = 1 / 5
 const { LeaseService } = etcdserverpb
 
 export class ClientLease implements Lease {
@@ -30,8 +37,16 @@ export class ClientLease implements Lease {
   readonly #holders: readonly Set<ClientLease>[]
   readonly #keepAlive: boolean
   readonly #over = new AbortController()
-  /** Time at which the lease expires unless it is renewed. */
+  /** Locks and leaderships whose keys the lease holds. */
+  readonly turns = new Set<object>()
+  /** Time at which the lease counts as lost unless it is renewed. It expires `#marginMs` later. */
   #untilMs = 0
+  #marginMs = 0
+  #isRenewedByHand = false
+  /** Set when the server has confirmed the end of the lease. */
+  #isGone = false
+  /** Time at which `#timer` should fire. */
+  #dueMs = 0
   /** Timer of the next renewal or the expiry; undefined while the client does not track the lease. */
   #timer: Timer | undefined
   /** Error of the last renewal, which is reported if the lease then expires. */
@@ -58,7 +73,7 @@ export class ClientLease implements Lease {
     { signal, timeoutMs = channel.timeoutMs, keepAlive = true }: LeaseOptions,
     holders: readonly Set<ClientLease>[],
   ): Promise<ClientLease> {
-    if (!Number.isInteger(ttl)) throw new TypeError('a lease lasts a whole number of seconds')
+    if (!Number.isSafeInteger(ttl)) throw new TypeError('a lease lasts a whole number of seconds')
     const request = new etcdserverpb.LeaseGrantRequest()
     request.ttl = ttl
     const { clock } = channel
@@ -91,12 +106,31 @@ export class ClientLease implements Lease {
     return this.#over.signal
   }
 
+  /** Tells whether the lease was revoked, or its whole TTL has passed. Unlike `signal`, this ignores the margin. */
+  get isOver(): boolean {
+    return this.#isGone || this.#channel.clock.monotonicMs() >= this.#untilMs + this.#marginMs
+  }
+
+  /** Tells whether the lease stands for this running program. Any other only gives its keys a time to expire. */
+  get isSession(): boolean {
+    return this.#keepAlive || this.#isRenewedByHand || this.turns.size > 0
+  }
+
+  /** Gives a new lease that is kept alive a margin, as a share of its TTL. */
+  keepMargin(share: number): void {
+    this.#marginMs = this.ttl * 1000 * share
+    this.#untilMs -= this.#marginMs
+    if (!this.signal.aborted) this.#renewLater(this.ttl)
+  }
+
   toJSON(): object {
     return { id: String(this.id), ttl: this.ttl }
   }
 
-  async renew({ signal, timeoutMs = this.#channel.timeoutMs }: CallOptions = {}): Promise<void> {
+  async renew(options: CallOptions = {}): Promise<void> {
+    const { signal, timeoutMs = this.#channel.timeoutMs } = checkedOptions(options, OPTIONS_BY_CALL.call)
     this.signal.throwIfAborted()
+    this.#isRenewedByHand = true
     const channel = this.#channel
     const renewed = await channel.life.run(() =>
       channel.within({ signal, timeoutMs }, (over) => {
@@ -110,9 +144,11 @@ export class ClientLease implements Lease {
     this.signal.throwIfAborted()
   }
 
-  async revoke(options?: CallOptions): Promise<void> {
+  async revoke(given?: CallOptions): Promise<void> {
+    const options = checkedOptions(given, OPTIONS_BY_CALL.call)
     this.#end(new EtcdError('CANCELLED', 'the lease was revoked'))
     await revokeLease(this.#channel, this.id as LeaseId, options)
+    this.#isGone = true
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -142,9 +178,10 @@ export class ClientLease implements Lease {
 
   #renewed({ ttl, sentMs }: RenewalResult): void {
     if (this.signal.aborted) return
-    if (ttl <= 0) return this.#end(new EtcdError('NOT_FOUND', NOT_FOUND))
-    const { clock, closed, renewals } = this.#channel
-    this.#untilMs = Math.max(this.#untilMs, sentMs + ttl * 1000)
+    this.#isGone = ttl <= 0
+    if (this.#isGone) return this.#end(new EtcdError('NOT_FOUND', NOT_FOUND))
+    const { closed, renewals } = this.#channel
+    this.#untilMs = Math.max(this.#untilMs, sentMs + ttl * 1000 - this.#marginMs)
     this.#problem = undefined
     if (closed.aborted) return this.#end(closed.reason)
     if (this.#timer === undefined) {
@@ -152,23 +189,29 @@ export class ClientLease implements Lease {
       renewals.hold(this)
       this.#unlisten = onAbort([closed], (reason) => this.#end(reason))
     }
-    if (this.#keepAlive) this.#after(this.#untilMs - (ttl * 2000) / 3 - clock.monotonicMs(), this.#check)
+    if (this.#keepAlive) this.#renewLater(ttl)
     else this.#after(ttl * 1000, this.#forget)
   }
 
+  #renewLater(ttl: number): void {
+    this.#after(this.#untilMs - (ttl * 2000) / 3 - this.#channel.clock.monotonicMs(), this.#check)
+  }
+
   #after(ms: number, callback: () => void): void {
+    this.#dueMs = this.#channel.clock.monotonicMs() + Math.max(0, ms)
     this.#timer?.cancel()
     this.#timer = this.#channel.clock.after(Math.max(0, ms), callback)
   }
 
   readonly #check = (): void => void this.check()
 
-  readonly #expire = (): void =>
-    this.#end(
-      this.#problem ??
-        this.#channel.renewals.problem ??
-        new EtcdError('DEADLINE_EXCEEDED', 'the lease was renewed too late'),
-    )
+  readonly #expire = (): void => {
+    const lateMs = Math.round(this.#channel.clock.monotonicMs() - this.#dueMs)
+    const isStalled = lateMs > this.ttl * 1000 * STALL_SHARE
+    const cause = isStalled ? `, because this process was blocked or paused for at least ${lateMs} ms` : ''
+    const problem = isStalled ? undefined : (this.#problem ?? this.#channel.renewals.problem)
+    this.#end(problem ?? new EtcdError('DEADLINE_EXCEEDED', `${RENEWED_TOO_LATE}${cause}`))
+  }
 
   #end(reason: unknown): void {
     if (this.#over.signal.aborted) return

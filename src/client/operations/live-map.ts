@@ -3,7 +3,7 @@
 // changes.
 
 import { isUtf8 } from 'node:buffer'
-import { TextMap } from '../../base/index.js'
+import { TextMap, errorText } from '../../base/index.js'
 import {
   type CallOptions,
   type Data,
@@ -14,11 +14,13 @@ import {
   type WatchEvent,
 } from '../api.js'
 import { type KeyRange, keyAfter, prefixToKeyRange, utf8Text, withToJson } from '../requests/data.js'
-import { type HistoryPosition, checkNotRestored, isHistoryLost, historyPositionOf } from '../requests/history.js'
+import { type HistoryPosition, checkNotRestored, historyPositionOf } from '../requests/history.js'
 import type { Channel } from '../channel/channel.js'
 import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.js'
 import { keyValuesIn, readRange } from '../requests/requests.js'
-import { retryTransient } from '../link/retry.js'
+import { refusalReporter } from '../channel/reports.js'
+import { isHistoryLost } from '../link/error-kinds.js'
+import { backOff, retryTransient } from '../link/retry.js'
 import { onAbort } from '../link/signals.js'
 import { ClientWatch } from './watch.js'
 
@@ -30,7 +32,7 @@ export const openLiveMap = async (channel: Channel, prefix: Data, options: Follo
   const { signal, timeoutMs = channel.timeoutMs, onChange } = checkedOptions(options, OPTIONS_BY_CALL.follow)
   const keys = prefixToKeyRange(prefix)
   const first = await channel.within({ signal, timeoutMs }, (over) => read(channel, keys, { signal: over, timeoutMs }))
-  return new WatchedMap(channel, keys, first, signal, onChange)
+  return new WatchedMap(channel, keys, nameOf(prefix), first, signal, onChange)
 }
 
 interface Listing {
@@ -54,12 +56,14 @@ const owned = (pair: KeyValue): KeyValue =>
 
 /** Reads all pairs as of one revision, however many there are. */
 const read = async (channel: Channel, keys: KeyRange, limits: CallOptions): Promise<Listing> => {
-  for (;;) {
+  for (let failures = 0; ; failures++) {
     try {
       return await readPages(channel, keys, limits)
     } catch (error) {
       if (!isHistoryLost(error)) throw error
     }
+    // A corrupt cluster gives such an error each time.
+    if (failures > 0) await backOff(channel, failures - 1, { signal: limits.signal })
   }
 }
 
@@ -84,6 +88,7 @@ const readPages = async (channel: Channel, keys: KeyRange, limits: CallOptions):
 class WatchedMap implements LiveMap {
   readonly #channel: Channel
   readonly #keys: KeyRange
+  readonly #onRetry: (error: unknown) => void
   readonly #unlisten: (() => void) | undefined
   readonly #onChange: ((change: WatchEvent) => void) | undefined
   readonly #over = new AbortController()
@@ -95,6 +100,7 @@ class WatchedMap implements LiveMap {
   constructor(
     channel: Channel,
     keys: KeyRange,
+    name: string,
     { pairs, position }: Listing,
     signal: AbortSignal | undefined,
     onChange: ((change: WatchEvent) => void) | undefined,
@@ -104,8 +110,18 @@ class WatchedMap implements LiveMap {
     this.#onChange = onChange
     this.#pairs = pairs
     this.#revision = position.revision
-    this.#unlisten = onAbort([signal, channel.closed], (reason) => this.#end(reason))
-    this.#run(position).catch((error: unknown) => this.#end(error))
+    this.#onRetry = refusalReporter(channel, 'the map of', name)
+    const stop = (error: unknown): void => {
+      if (this.signal.aborted) return
+      this.#end(error)
+      if (channel.closed.aborted) return
+      // A signal usually aborts on purpose. One with a timeout was probably meant to limit only the start.
+      const isMeant = signal?.aborted === true && (error as Error | undefined)?.name !== 'TimeoutError'
+      const message = `the map of ${name} has stopped${signal?.aborted === true ? ' at its signal' : ''}: ${errorText(error)}`
+      channel.report({ type: 'stopped', level: isMeant ? 'info' : 'warn', name, message, error })
+    }
+    this.#unlisten = onAbort([signal, channel.closed], stop)
+    this.#run(position).catch(stop)
   }
 
   get revision(): number {
@@ -178,7 +194,7 @@ class WatchedMap implements LiveMap {
         if (!isHistoryLost(error)) throw error
       }
       this.#watching = undefined
-      const listing = await retryTransient(this.#channel, { signal, isPatient: true }, () =>
+      const listing = await retryTransient(this.#channel, { signal, stage: 'patient', onRetry: this.#onRetry }, () =>
         read(this.#channel, this.#keys, { signal }),
       )
       signal.throwIfAborted()
@@ -189,7 +205,12 @@ class WatchedMap implements LiveMap {
 
   /** Applies changes until the watch ends. */
   async #watch(after: HistoryPosition): Promise<void> {
-    const watch = new ClientWatch(this.#channel, this.#keys, { signal: this.signal }, { after, isPatient: true })
+    const watch = new ClientWatch(
+      this.#channel,
+      this.#keys,
+      { signal: this.signal },
+      { after, stage: 'patient', onRetry: this.#onRetry },
+    )
     this.#watching = watch
     let changes: WatchEvent[] = []
     for await (const change of watch) {

@@ -4,6 +4,7 @@
 import { etcdserverpb } from '../../proto/index.js'
 import type { CallOptions, Guard, Operation, Txn, TxnParts, TxnResult } from '../api.js'
 import type { Channel } from '../channel/channel.js'
+import { describe } from '../requests/arguments.js'
 import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.js'
 import { guardToCompares, toRequestOp, txnOperationResult, revisionOf } from '../requests/requests.js'
 
@@ -77,6 +78,8 @@ export const createTxn = (
   channel: Channel,
   given: CallOptions | TxnParts<readonly Operation[], readonly Operation[]> = {},
 ): Txn | Promise<Result> => {
+  if (typeof given !== 'object' || given === null || Array.isArray(given) || given instanceof Promise)
+    throw new TypeError(`a transaction is { if, then, else }, not ${describe(given)}`)
   const isWhole = 'if' in given || 'then' in given || 'else' in given
   const parts = checkedOptions(given as TxnParts<[], []>, isWhole ? OPTIONS_BY_CALL.txn : OPTIONS_BY_CALL.txnBuilder)
   const { if: conditions = [], then = [], else: otherwise = [], ...options } = parts

@@ -11,8 +11,8 @@
 
 import { Code } from '../../env/index.js'
 import { etcdserverpb, mvccpb } from '../../proto/index.js'
-import { EtcdError, type Watch, type WatchEvent, type WatchOptions } from '../api.js'
-import { type KeyRange, keyValueOf, withToJson } from '../requests/data.js'
+import { type ErrorCode, EtcdError, type Watch, type WatchEvent, type WatchOptions } from '../api.js'
+import { type KeyRange, keyValueOf, utf8Text, withToJson } from '../requests/data.js'
 import {
   NO_HISTORY_POSITION,
   type HistoryPosition,
@@ -23,8 +23,11 @@ import {
 import { etcdErrorFromCode } from '../link/link.js'
 import type { Channel } from '../channel/channel.js'
 import { addRangePrefix, stripKeyPrefix } from '../channel/namespace.js'
+import { describe } from '../requests/arguments.js'
 import { readRange } from '../requests/requests.js'
-import { backOff, hasCode, isInterruption, isRecoverable } from '../link/retry.js'
+import { type Stage, passes } from '../link/error-kinds.js'
+import { backOff } from '../link/retry.js'
+import { refusalReporter } from '../channel/reports.js'
 import { onAbort } from '../link/signals.js'
 import type { WatchSession, Watcher } from '../channel/watch-session.js'
 
@@ -43,6 +46,11 @@ const COMPACTED = 'etcdserver: mvcc: required revision has been compacted'
 /** Cancel reasons that a new login may fix. etcd 3.4 reports every rejected token as "permission denied". */
 const NEEDS_LOGIN =
   /invalid auth token|revision of auth store is old|user name is empty|permission denied|code = Unauth/
+/** Codes in cancel reasons that mean an outage, as Go spells them. */
+const CANCEL_CODES: Readonly<Record<string, ErrorCode>> = {
+  Unavailable: 'UNAVAILABLE',
+  DeadlineExceeded: 'DEADLINE_EXCEEDED',
+}
 const DONE: IteratorReturnResult<undefined> = { done: true, value: undefined }
 
 /** Settings of the watches that the client makes for itself. */
@@ -51,8 +59,10 @@ export interface InternalWatchOptions {
   readonly after?: HistoryPosition
   /** A background watch does not keep the process alive. */
   readonly isBackground?: boolean | undefined
-  /** Keeps retrying even after PERMISSION_DENIED. */
-  readonly isPatient?: boolean | undefined
+  /** Decides which errors pass. Default: `opening`, and then `started`. */
+  readonly stage?: Stage | undefined
+  /** Gets each error that passes. Default: refusals are reported as those of a watch. */
+  readonly onRetry?: ((error: unknown) => void) | undefined
 }
 
 export class ClientWatch implements Watch, Watcher {
@@ -84,6 +94,8 @@ export class ClientWatch implements Watch, Watcher {
   /** Revision that the watch must receive to be current again. */
   #staleUntil = 0
   #isCreated = false
+  /** Set by the first error that passes. */
+  #onRetry: ((error: unknown) => void) | undefined
   /** First revision to report, once the watch is created. */
   #first = 0
   /** Number of rejoins since the server last confirmed the watch. It determines the backoff. */
@@ -300,8 +312,9 @@ export class ClientWatch implements Watch, Watcher {
     const session = this.#session()
     void this.#rejoinAfter(async (revision) => {
       if (NEEDS_LOGIN.test(cancelReason)) return session.reopen(stream, revision)
-      const text = /code = \w+ desc = (.*)$/s.exec(cancelReason)?.[1] ?? cancelReason
-      if (this.#isEstablished() && text.includes('too many requests')) return
+      // Any other reason is about the request itself, unless the table of errors knows its text.
+      const [, code = '', text = cancelReason] = /code = (\w+) desc = (.*)$/s.exec(cancelReason) ?? []
+      if (this.#isEstablished() && this.#outlasts(new EtcdError(CANCEL_CODES[code] ?? 'INVALID_ARGUMENT', text))) return
       this.#end({ error: etcdErrorFromCode(Code.unknown, text || 'the server canceled the watch') })
     })
   }
@@ -342,8 +355,11 @@ export class ClientWatch implements Watch, Watcher {
   }
 
   #outlasts(error: unknown): boolean {
-    if (hasCode(error, 'PERMISSION_DENIED')) return this.#internal.isPatient === true
-    return this.#isEstablished() ? isRecoverable(error) : isInterruption(error)
+    const isStarted = this.#isEstablished() || this.#onRetry !== undefined
+    if (!passes(error, this.#internal.stage ?? (isStarted ? 'started' : 'opening'))) return false
+    this.#onRetry ??= this.#internal.onRetry ?? refusalReporter(this.#channel, 'the watch of', utf8Text(this.#keys.key))
+    this.#onRetry(error)
+    return true
   }
 
   #join(): void {
@@ -441,7 +457,7 @@ const filterOf = (only: WatchEvent['type']): number => {
   const { FilterType } = etcdserverpb
   if (only === 'put') return FilterType.NODELETE
   if (only === 'delete') return FilterType.NOPUT
-  throw new TypeError(`a watch can be told only put or delete, not ${String(only)}`)
+  throw new TypeError(`a watch can be told only put or delete, not ${describe(only)}`)
 }
 
 const eventOf = (encoded: Uint8Array): WatchEvent => {

@@ -43,6 +43,7 @@ const OTHER_ENDS = ['end', 'rangeEnd', 'range_end']
 /** @throws TypeError */
 export const toKeyRange = (keys: Keys): KeyRange => {
   if (typeof keys === 'string' || keys instanceof Uint8Array) return prefixToKeyRange(keys)
+  if (typeof keys !== 'object' || keys === null) throw new TypeError('keys are a prefix, or a range { from, to }')
   const [from, to] = [bytesOf(keys.from), keys.to === undefined ? ZERO : bytesOf(keys.to)]
   const other = keys.to === undefined ? OTHER_ENDS.find((name) => Reflect.get(keys, name) !== undefined) : undefined
   if (other !== undefined) throw new TypeError(`a range is { from, to }, and has no "${other}"`)

@@ -40,8 +40,9 @@ const groupsOf = <T>(items: readonly T[], size: number): T[][] =>
   Array.from({ length: Math.ceil(items.length / size) }, (_, i) => items.slice(i * size, (i + 1) * size))
 
 const leafOf = (compare: Compare[]): Op => {
-  // Reads a key that is compared anyway, so that the user needs no further permission.
-  const { key, rangeEnd } = compare[0]!
+  // Reads a key that is compared anyway, so that the user needs no further permission. The first may be a lock's,
+  // in another namespace.
+  const { key, rangeEnd } = compare.at(-1)!
   const refused = new etcdserverpb.RequestOp()
   refused.requestRange = rangeRequest({ key, rangeEnd }, { revision: Number.MAX_SAFE_INTEGER })
   return nested({ compare, failure: [refused] })

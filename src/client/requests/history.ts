@@ -7,7 +7,6 @@
 import { hexId } from '../../base/index.js'
 import type { etcdserverpb } from '../../proto/index.js'
 import { EtcdError } from '../api.js'
-import { hasCode } from '../link/retry.js'
 
 /** A revision that a cluster is known to have reached. */
 export interface HistoryPosition {
@@ -42,6 +41,3 @@ export const checkNotRestored = (known: HistoryPosition, current: HistoryPositio
 export const CLUSTER_RESTORED_MESSAGE = 'the cluster was restored or replaced'
 
 const restored = (evidence: string): EtcdError => new EtcdError('DATA_LOSS', `${CLUSTER_RESTORED_MESSAGE}: ${evidence}`)
-
-/** Tells whether a compaction or a restore has removed changes, so that the reader has to read the keys again. */
-export const isHistoryLost = (error: unknown): boolean => hasCode(error, 'OUT_OF_RANGE') || hasCode(error, 'DATA_LOSS')

@@ -24,6 +24,7 @@ import type {
   TurnOptions,
   WatchOptions,
 } from '../api.js'
+import { describe, isId } from './arguments.js'
 
 interface ValueKind {
   readonly words: string
@@ -44,17 +45,21 @@ const MILLISECONDS: ValueKind = {
 }
 const SIGNAL: ValueKind = {
   words: 'an AbortSignal',
-  holds: (value) => typeof value === 'object' && value !== null && 'aborted' in value,
+  holds: (value) => typeof value === 'object' && value !== null && 'aborted' in value && 'addEventListener' in value,
 }
 const LEASE: ValueKind = {
   words: 'a lease or its id, a bigint',
-  holds: (value) =>
-    typeof (typeof value === 'object' && value !== null && 'id' in value ? value.id : value) === 'bigint',
+  holds: (value) => isId(typeof value === 'object' && value !== null && 'id' in value ? value.id : value),
 }
 /** Locks and elections need a lease object, not just an id, because they listen to its signal. */
 const KEPT_LEASE: ValueKind = {
   words: 'a lease of a client',
-  holds: (value) => typeof value === 'object' && value !== null && 'id' in value && 'signal' in value,
+  holds: (value) =>
+    typeof value === 'object' &&
+    value !== null &&
+    LEASE.holds(value) &&
+    'signal' in value &&
+    SIGNAL.holds(value.signal),
 }
 const FUNCTION: ValueKind = { words: 'a function', holds: (value) => typeof value === 'function' }
 const LIST: ValueKind = { words: 'an array', holds: Array.isArray }
@@ -200,7 +205,7 @@ const OF_ANY_OPERATION: ReadonlySet<string> = new Set([...OF_ANY_CALL, ...OF_PAI
 const NONE: ReadonlySet<string> = new Set()
 /** Names by which etcd's API and other clients select keys, set conditions or let keys expire. */
 const OF_OTHER_CLIENTS =
-  /^(?:(?:is_?|with_?)?prefix|recursive|(?:range_?)?end|to|from_?key|rev|(?:start|min|max)_?\w*rev\w*|prev_?(?:exist|value|index)|ignore_?(?:lease|value)|lease_?id|expir\w*|sort\w*|order|filters?|no_?(?:put|delete)|when|unless|[nx]x)$/i
+  /^(?:(?:is_?|with_?)?prefix|recursive|(?:range_?)?end|to|from_?key|rev|(?:start|min|max)_?\w*rev\w*|prev_?(?:exist|value|index)|ignore_?(?:lease|value)|lease_?id|expir\w*|sort\w*|order|filters?|no_?(?:put|delete)|when|unless|[nx]x|[ep]x(?:at)?|keep_?ttl|condition)$/i
 /** Options that do not change which data is read, written or deleted. */
 const HARMLESS: ReadonlySet<string> = new Set(['signal', 'timeoutMs', 'pageSize', 'serializable', 'previous'])
 const WARNED_MAX = 100
@@ -219,8 +224,8 @@ export const checkedOptions = <T extends object | undefined>(
   if (given === undefined) return options
   // With `keys.map(method)` or `forEach`, the second argument is an index or a key. It counts as no options.
   const isIndex = typeof given === 'number' || typeof given === 'string' || given instanceof Uint8Array
-  const isId = typeof given === 'bigint' && !('lease' in kinds)
-  if (given === null || isIndex || isId) return Object.create(null) as T
+  const isLeaseId = typeof given === 'bigint' && !('lease' in kinds)
+  if (given === null || isIndex || isLeaseId) return Object.create(null) as T
   if (typeof given !== 'object') throw new TypeError(`options are an object, not a ${typeof given}`)
   if (checkFields(given, kinds, OF_ANY_CALL)) return options
   const fields = given as Readonly<Record<string, unknown>>
@@ -248,7 +253,8 @@ export const checkedCloseOptions = (given: unknown): CloseOptions => {
 }
 
 export const checkConnectOptions = (options: ConnectOptions): void => {
-  if (typeof options !== 'object') throw new TypeError(`options are an object, not ${JSON.stringify(options)}`)
+  if (typeof options !== 'object' || options === null)
+    throw new TypeError(`options are an object, not ${describe(options)}`)
   checkFields(options, CONNECT_OPTIONS, NONE)
 }
 
@@ -311,6 +317,6 @@ export const checkLease = (value: unknown): void => checkValue('lease', value, L
 
 const checkValue = (name: string, value: unknown, { words, holds }: ValueKind): void => {
   if (holds(value)) return
-  const problem = `${name}: ${typeof value === 'string' ? JSON.stringify(value) : String(value)} is not ${words}`
+  const problem = `${name}: ${describe(value)} is not ${words}`
   throw typeof value === 'number' ? new RangeError(problem) : new TypeError(problem)
 }

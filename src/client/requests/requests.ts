@@ -19,6 +19,7 @@ import type {
 } from '../api.js'
 import { EtcdError } from '../api/call-api.js'
 import type { UnaryCalls } from '../link/link.js'
+import { describe } from './arguments.js'
 import { checkCondition, checkCompareOperand, checkGuard, checkOperation } from './options.js'
 import {
   type KeyRange,
@@ -93,13 +94,15 @@ export const deleteRequest = (keys: KeyRange, options: DeleteOptions = {}): etcd
 
 /** @throws TypeError for an empty prefix, unless the options confirm it */
 export const prefixRangeToDelete = (prefix: Data, { everything = false }: DeletePrefixOptions = {}): KeyRange => {
-  if (prefix.length === 0 && !everything) {
+  if (bytesOf(prefix).length === 0 && !everything) {
     throw new TypeError('an empty prefix deletes all keys: say `everything: true` if that is meant')
   }
   return prefixToKeyRange(prefix)
 }
 
 export const toRequestOp = (operation: Operation): etcdserverpb.RequestOp => {
+  if (typeof operation !== 'object' || operation === null)
+    throw new TypeError(`an operation is an object, such as { get: key }, not ${describe(operation)}`)
   checkOperation(operation)
   const op = new etcdserverpb.RequestOp()
   if ('put' in operation) op.requestPut = putRequest(operation.put, operation.value, operation)
@@ -121,9 +124,22 @@ export const conditionFailedError = (): EtcdError =>
 export const guardsToCompares = (guards: Guard | readonly Guard[] = []): etcdserverpb.Compare[] =>
   [guards].flat().flatMap(guardToCompares)
 
+/**
+ * Property of a lock or leadership: its key with the prefix of its namespace. The symbol is the same in all copies of
+ * this package.
+ */
+export const WHOLE_KEY = Symbol.for('quorate.wholeKey')
+
+/** Comparison of a `WHOLE_KEY`, to which no namespace adds its prefix. */
+export class FenceCompare extends etcdserverpb.Compare {}
+
 /** Creates a comparison for each property of the condition. */
 export const guardToCompares = (guard: Guard): etcdserverpb.Compare[] => {
   checkGuard(guard)
+  if (WHOLE_KEY in guard && 'ended' in guard) {
+    const [compare] = guardToCompares({ key: guard[WHOLE_KEY] as Data, createRevision: guard.revision })
+    return [Object.assign(new FenceCompare(), compare)]
+  }
   const condition: Condition = 'ended' in guard ? { key: guard.key, createRevision: guard.revision } : guard
   checkCondition(condition)
   const { key, exists, value, version, createRevision, modRevision, lease } = condition
@@ -132,7 +148,7 @@ export const guardToCompares = (guard: Guard): etcdserverpb.Compare[] => {
     if (test === undefined) return
     const made = new etcdserverpb.Compare()
     const [sign, wanted] = signOf(test)
-    const result = RESULTS[sign]
+    const result = Object.hasOwn(RESULTS, sign) ? RESULTS[sign] : undefined
     if (result === undefined) throw new TypeError(`a comparison is one of =, !=, > and <, not ${sign}`)
     made.key = bytesOf(key)
     made.target = target

@@ -88,6 +88,17 @@ export const MISTAKES: Readonly<Record<string, readonly [Mistake, RegExp]>> = {
     /^a holder loses its key before its signal aborts/,
   ],
   'a holder overlooks the deletion of its key': [withoutDeletions('queue/'), /^the signal of a holder does not abort/],
+  'a leader overrates its lease': [
+    replace((link) => ({
+      async *stream(...call) {
+        for await (const response of link.stream(...call)) {
+          if (response instanceof etcdserverpb.LeaseKeepAliveResponse) response.ttl *= 2
+          yield response
+        }
+      },
+    })),
+    /^two works run with unaborted signals/,
+  ],
   'a map overlooks deletions': [withoutDeletions('config/'), /^a map differs from the store/],
   'a watch overlooks a restore': [
     (links) => withoutClusterId(withFuturePositions(links)),

@@ -69,7 +69,7 @@ export class Operator {
       scene.truth.count(name)
       await fault()
     }
-    const writePauseMs = scene.programs.join() === 'locks' ? 2500 : 500
+    const writePauseMs = ['locks', 'leads'].includes(scene.programs.join()) ? 2500 : 500
     const write = async (): Promise<void> => void this.#write().catch(ignore)
     await Promise.all([repeat(scene, 800, disturb), repeat(scene, writePauseMs, write), this.#maybeRestore(durationMs)])
   }

@@ -10,7 +10,7 @@ export interface Scene {
   readonly truth: Truth
   readonly random: SeededRandom
   /** Kinds of programs in this run. */
-  readonly programs: readonly ('locks' | 'views' | 'commits')[]
+  readonly programs: readonly ('locks' | 'views' | 'commits' | 'leads')[]
   /** Aborts when the faults end. Programs then start nothing new. */
   readonly over: AbortSignal
 }

@@ -10,11 +10,12 @@
 import { seededRandom } from '#support/base.js'
 import { type Link, LinkedClient, ServerChannel } from '#src/client/index.js'
 import { MEMBER } from '#src/env/index.js'
-import type { EtcdClient } from '#src/index.js'
+import type { ClientEvent, EtcdClient } from '#src/index.js'
 import { ProcessClock, Timeline } from './clock.js'
 import { Cluster, ELECTION_MS, NAMES } from './cluster.js'
 import { Committers } from './committers.js'
 import { Holders, QUEUES } from './holders.js'
+import { type Connect, Leaders } from './leaders.js'
 import { Network, SimLink } from './link.js'
 import { loggedIn } from './login.js'
 import { Operator, USER } from './operator.js'
@@ -48,30 +49,32 @@ export class World {
   readonly #clock = new ProcessClock(this.timeline)
   readonly #admin: EtcdClient
   readonly #clients: readonly EtcdClient[]
+  readonly #connect: Connect
   readonly #viewers: readonly Viewer[]
   readonly #user = { ...USER }
 
   constructor(seed: number, mistake: Mistake = (links) => links) {
     const { timeline, truth } = this
     const random = seededRandom(seed)
-    const programs = random.weighted<Scene['programs']>([
+    const drawn = random.weighted<Scene['programs']>([
       [9, ['locks']],
       [6, ['views']],
       [4, ['commits']],
       [1, ['locks', 'views', 'commits']],
     ])
+    // Decided by the number, so that other seeds which have found a bug keep their runs.
+    const programs = seed % 5 === 4 ? (['leads'] as const) : drawn
     this.#scene = { timeline, truth, programs, random: random.fork(), over: this.#over.signal }
     this.#cluster = new Cluster(timeline, random.fork(), truth)
     const network = (this.#network = new Network(timeline, this.#cluster, random.fork()))
     const direct = NAMES.map((_, at) => new SimLink(network, at, MEMBER))
     this.#admin = clientOver(direct, new ProcessClock(timeline))
-    this.#clients = Array.from({ length: CLIENTS }, () => {
+    const links = (clock: ProcessClock): readonly Link[] => {
       const first = random.below(NAMES.length)
-      const links = NAMES.map((_, i) =>
-        loggedIn(new SimLink(network, (first + i) % NAMES.length), this.#user, this.#clock),
-      )
-      return clientOver(mistake(links), this.#clock)
-    })
+      return mistake(NAMES.map((_, i) => loggedIn(new SimLink(network, (first + i) % NAMES.length), this.#user, clock)))
+    }
+    this.#connect = (clock, wrap, onEvent) => clientOver(links(clock).map(wrap), clock, onEvent)
+    this.#clients = Array.from({ length: CLIENTS }, () => clientOver(links(this.#clock), this.#clock))
     this.#viewers = programs.includes('views') ? this.#clients.map((client) => new Viewer(this.#scene, client)) : []
   }
 
@@ -97,12 +100,17 @@ export class World {
     this.#network.faultPercent = scene.random.pick([0, 5, 10, 20])
     for (const viewer of this.#viewers) viewer.start()
     const [hasLocks, hasCommits] = [scene.programs.includes('locks'), scene.programs.includes('commits')]
+    const leaders = new Leaders(scene)
+    const hasLeads = scene.programs.includes('leads')
+    if (hasLeads) leaders.start(this.#connect)
+    // Leaders need time for their leases to expire.
+    const faultsMs = hasLeads ? 3 * FAULTS_MS : FAULTS_MS
     const programs = Promise.all([
       ...(hasLocks ? this.#clients.map((client) => holders.run(client)) : []),
       ...(hasCommits ? this.#clients.map((client) => committers.run(client)) : []),
     ])
-    timeline.after(FAULTS_MS, () => this.#over.abort())
-    await operator.run(FAULTS_MS)
+    timeline.after(faultsMs, () => this.#over.abort())
+    await operator.run(faultsMs)
     this.#network.faultPercent = 0
     await programs
     await timeline.until(() => timeline.nowMs > this.#network.busyUntilMs + MOMENT_MS, RECOVERY_MS)
@@ -111,6 +119,7 @@ export class World {
     await operator.removeRestoredLocks()
     await (hasLocks ? this.#checkFreeLocks() : this.#checkViews())
     committers.check()
+    await leaders.end(RECOVERY_MS)
     if (truth.violations.size > 0) return
     if (scene.random.chance(10)) await this.#hangOneFollower()
     if (this.#viewers.length > 0 && scene.random.chance(20)) await this.#idle()
@@ -271,5 +280,9 @@ export class World {
   }
 }
 
-const clientOver = (links: readonly Link[], clock: ProcessClock): EtcdClient =>
-  new LinkedClient(new ServerChannel({ links, clock, stayAwake: () => () => undefined, timeoutMs: 10_000 }))
+const clientOver = (
+  links: readonly Link[],
+  clock: ProcessClock,
+  onEvent: (event: ClientEvent) => void = () => undefined,
+): EtcdClient =>
+  new LinkedClient(new ServerChannel({ links, clock, stayAwake: () => () => undefined, timeoutMs: 10_000, onEvent }))

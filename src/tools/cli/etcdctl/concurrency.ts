@@ -29,6 +29,8 @@ async function withClient(
     stayAwake,
     links: endpoints.map((endpoint) => linkTo(endpoint, options)),
     timeoutMs: commandTimeoutMs(context.flags),
+    // The commands print their own messages, as etcdctl does, and no warnings of the client.
+    onEvent: () => undefined,
     onCall: ({ headers }, run) => {
       Object.assign(headers, options.headers)
       return run()

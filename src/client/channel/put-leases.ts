@@ -1,0 +1,99 @@
+// Revokes the leases that `put` has granted for its option `ttl`, once they have lost their key to an overwrite or
+// never got it. Each would otherwise take the server's memory for its whole TTL.
+//
+// Nothing on the server marks a lease as made by `put`, so a client knows only its own. A program may have attached
+// further keys to such a lease, so it is revoked only if the server lists none. Any failure leaves it to expire.
+//
+// Rejected: one lease for many puts. Revoking the lease of one key would then delete the others.
+
+import { type LeaseId, TextMap } from '../../base/index.js'
+import { etcdserverpb } from '../../proto/index.js'
+import type { UnaryCalls } from '../link/link.js'
+
+/** Memory for remembered keys. Beyond it, those that were written longest ago are forgotten. */
+const BYTES_MAX = 8 * 1024 * 1024
+/** Memory of an entry besides its key. */
+const ENTRY_BYTES = 160
+/** Maximum number of revocations in flight. Further leases expire. */
+const REVOKING_MAX = 10_000
+const { LeaseService, PutRequest, TxnRequest } = etcdserverpb
+
+interface Attachment {
+  readonly id: LeaseId
+  /** Revision of the put. Responses to concurrent puts arrive in any order. */
+  readonly revision: number
+}
+
+interface WriteResponse {
+  readonly header?: etcdserverpb.ResponseHeader | undefined
+  readonly succeeded?: boolean
+}
+
+const nameOf = (...parts: Uint8Array[]): string => Buffer.concat(parts).toString('latin1')
+
+/** The leases of a client and all its namespaces. Keys include the namespace's prefix. */
+export class PutLeases {
+  readonly #channel: UnaryCalls
+  readonly #track: (work: () => Promise<void>) => Promise<void>
+  readonly #byKey = new TextMap<string, Attachment>()
+  #bytes = 0
+  #revoking = 0
+
+  /** `track` makes a closing client wait for the work, during which `channel` must still take calls. */
+  constructor(channel: UnaryCalls, track: (work: () => Promise<void>) => Promise<void>) {
+    this.#channel = channel
+    this.#track = track
+  }
+
+  get isEmpty(): boolean {
+    return this.#byKey.size === 0
+  }
+
+  /** Records that a put has attached a key to its own lease. */
+  add(prefix: Uint8Array, key: Uint8Array, attachment: Attachment): void {
+    const name = nameOf(prefix, key)
+    this.#overwrite(name, attachment)
+    if (this.#byKey.has(name)) return this.discard(attachment.id)
+    this.#byKey.set(name, attachment)
+    this.#bytes += name.length + ENTRY_BYTES
+    while (this.#bytes > BYTES_MAX) this.#forget(this.#byKey.keys().next().value!)
+  }
+
+  /** Discards the leases of the keys that a successful request has overwritten. */
+  onResponse(request: unknown, { header, succeeded }: WriteResponse): void {
+    const ops = request instanceof TxnRequest ? request[succeeded === true ? 'success' : 'failure'] : undefined
+    for (const put of ops?.map(({ requestPut }) => requestPut) ?? [request]) {
+      if (put instanceof PutRequest && !put.ignoreLease)
+        this.#overwrite(nameOf(put.key), { id: put.lease, revision: header?.revision ?? 0 })
+    }
+  }
+
+  /** Revokes a lease in the background, unless it has keys. */
+  discard(id: LeaseId): void {
+    if (this.#revoking >= REVOKING_MAX) return
+    this.#revoking++
+    const done = (): void => void this.#revoking--
+    this.#track(() => this.#revokeIfEmpty(id)).then(done, done)
+  }
+
+  #overwrite(name: string, { id, revision }: Attachment): void {
+    const old = this.#byKey.get(name)
+    if (old === undefined || old.id === id || old.revision > revision) return
+    this.#forget(name)
+    this.discard(old.id)
+  }
+
+  #forget(name: string): void {
+    this.#byKey.delete(name)
+    this.#bytes -= name.length + ENTRY_BYTES
+  }
+
+  async #revokeIfEmpty(id: LeaseId): Promise<void> {
+    const { leaseTimeToLive, leaseRevoke } = LeaseService.methods
+    const question = Object.assign(new etcdserverpb.LeaseTimeToLiveRequest(), { id, keys: true })
+    const { ttl, keys } = await this.#channel.unary(LeaseService, leaseTimeToLive, question, { repeatable: true })
+    if (ttl < 0 || keys.length > 0) return
+    const request = Object.assign(new etcdserverpb.LeaseRevokeRequest(), { id })
+    await this.#channel.unary(LeaseService, leaseRevoke, request, { repeatable: true })
+  }
+}
