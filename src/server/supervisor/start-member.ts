@@ -19,6 +19,7 @@ import { lookupWithLibc, stayAwake, systemClock, systemRandom } from '../../host
 import { optionsToArguments } from '../config/index.js'
 import type { Member, MemberOptions } from './api.js'
 import { type Certificates, deriveCertificates } from './certificates.js'
+import { logReports } from './client-reports.js'
 import { type Log, logTo } from './log.js'
 import { MemberProcess } from './member-process.js'
 import { NON_FLAG_OPTIONS, buildMemberSetup } from './member-setup.js'
@@ -57,7 +58,7 @@ export async function startMember(options: MemberOptions): Promise<Member> {
   try {
     const client = await withCombinedSignal([signal, child?.signal], async (over) => {
       await untilServed(topology, tls, child, log, over)
-      return connectTo(topology, tls, over)
+      return connectTo(topology, tls, log, over)
     })
     return memberOf(client, child, topology, log)
   } catch (error) {
@@ -111,7 +112,7 @@ async function untilServed(
   }
 }
 
-async function connectTo({ own, peers }: Topology, { ca, client }: Certificates, signal: AbortSignal) {
+async function connectTo({ own, peers }: Topology, { ca, client }: Certificates, log: Log, signal: AbortSignal) {
   const others = peers.filter(({ name }) => name !== own?.name).map(clientUrlOf)
   // Rotate the list at random, so that instances without a member do not all connect to the same one.
   others.push(...others.splice(0, systemRandom.below(peers.length)))
@@ -120,7 +121,7 @@ async function connectTo({ own, peers }: Topology, { ca, client }: Certificates,
   // `isDirect` ignores any HTTP proxy, as the members do among themselves. A proxy to the internet would break the
   // client only later, when it fails over to another member.
   const env = { ...host, lookup: lookupWithLibc, prefersFirst: own !== undefined, isDirect: true }
-  const connected = await connectWith(env, { endpoints, tls: { ca, ...client } })
+  const connected = await connectWith(env, { endpoints, tls: { ca, ...client }, onEvent: logReports(log) })
   if (signal.aborted) await connected.close()
   signal.throwIfAborted()
   return connected

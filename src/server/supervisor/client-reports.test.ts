@@ -1,0 +1,11 @@
+import t from 'tap'
+import type { LogLine } from '../embed/api.js'
+import { logReports } from './client-reports.js'
+
+t.test('logs reports at their level, and no events about connections', async (t) => {
+  const lines: LogLine[] = []
+  const onEvent = logReports((line) => void lines.push(line))
+  onEvent({ type: 'disconnected', endpoint: 'a' })
+  onEvent({ type: 'lost', level: 'warn', name: 'job', message: 'it is lost', error: undefined })
+  t.strictSame(lines, [{ level: 'warn', message: 'it is lost', fields: { event: 'lost' } }])
+})

@@ -1,0 +1,11 @@
+// Passes the reports of the program's client to the log of `startMember`, which has no `onEvent`.
+
+import type { ClientEvent } from '../../client/index.js'
+import type { Log } from './log.js'
+
+/** Leaves out the events about connections, which every deployment causes. */
+export const logReports =
+  (log: Log) =>
+  (event: ClientEvent): void => {
+    if ('level' in event) log({ level: event.level, message: event.message, fields: { event: event.type } })
+  }
