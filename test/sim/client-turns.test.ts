@@ -181,6 +181,33 @@ scene('operations that are refused say so once a minute', async (t, { timeline, 
   t.strictSame(summary(reports).sort(), [...once, ...once].sort())
 })
 
+scene('a watch that the server cancels goes on if the reason passes', async (t, { admin, program }) => {
+  const reasons = {
+    'etcdserver: too many requests': 'goes on',
+    'rpc error: code = Unavailable desc = etcdserver: no leader': 'goes on',
+    'rpc error: code = DeadlineExceeded desc = late': 'goes on',
+    'rpc error: code = Unknown desc = odd': 'odd',
+    'mvcc: watcher range is empty': 'mvcc: watcher range is empty',
+  }
+  for (const [cancelReason, expected] of Object.entries(reasons)) {
+    const own = program()
+    own.before = (method, nth, responses, response) => {
+      if (method === 'Watch' && nth === 1 && responses === 2)
+        Object.assign(response!, { canceled: true, cancelReason, events: [] })
+    }
+    const watch = own.client.watch('key')
+    await watch.ready
+    await admin.put('key', '')
+    t.equal(
+      await watch.next().then(
+        () => 'goes on',
+        ({ message }: Error) => message,
+      ),
+      expected,
+    )
+  }
+})
+
 scene('a map that reads a corrupt cluster pauses between its attempts', async (t, { program }) => {
   const own = program()
   let reads = 0

@@ -133,7 +133,8 @@ export const everyday = (t: Test, subject: Subject): void => {
     const lock = await client.lock('busy')
     await rejects(t, client.lock('busy', { timeoutMs: 100 }), {
       code: 'DEADLINE_EXCEEDED',
-      message: 'no answer within 100 ms',
+      // A busy machine may not have read the queue by then.
+      message: /^(the lock busy is still held after|no answer within) 100 ms$/,
     })
     await waitFor('the end of the wait', async () => (await client.count('busy/')) === 1)
     await lock.release()

@@ -13,8 +13,8 @@ export interface Program {
   readonly client: LinkedClient
   readonly clock: ProcessClock
   readonly reports: ReportEvent[]
-  /** Runs before each call and each response of a stream, and may throw. `nth` counts the calls of the method from 1. */
-  before: (method: string, nth: number, responses: number) => Promise<void> | void
+  /** Runs before each call and each response of a stream, and may throw or change it. `nth` counts the calls of the method from 1. */
+  before: (method: string, nth: number, responses: number, response?: unknown) => Promise<void> | void
 }
 
 export interface Stage {
@@ -43,7 +43,7 @@ export const onStage = (play: (stage: Stage) => Promise<void>): Promise<void> =>
         const nth = count(method.name)
         await self.before(method.name, nth, responses)
         for await (const response of inner.stream(service, method, ...rest)) {
-          await self.before(method.name, nth, ++responses)
+          await self.before(method.name, nth, ++responses, response)
           yield response
         }
       },
