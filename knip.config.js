@@ -18,6 +18,7 @@ export default {
     'test/compat/clients/endurance/client.ts',
     'test/integration/embed/{rounds,client-rounds}.ts',
     'test/integration/service/instance.mjs',
+    'test/sim/client/error-steps.ts',
     'test/support/own-etcdctl-thread.ts',
     'test/stress/floods/attacker.ts',
     'test/support/name-server.ts',

@@ -137,10 +137,10 @@ for (const [name, open, skip] of SUBJECTS) {
     t.test('locks and elections have one holder at a time, also when the leader dies', async (t) => {
       const lock = await client.lock('job')
       const leader = await client.elect('boss', 'a')
-      const waiting = client.lock('job')
+      const waiting = client.lock('job', { timeoutMs: Infinity })
       const next = client.elect('boss', 'b')
       const gaveUp = new AbortController()
-      const given = client.lock('job', { signal: gaveUp.signal })
+      const given = client.lock('job', { signal: gaveUp.signal, timeoutMs: Infinity })
       await waitFor('3 keys in the queue', async () => (await client.getAll('job/')).length >= 3)
       gaveUp.abort(new Error('enough'))
       await rejects(t, given, new Error('enough'))
