@@ -63,7 +63,7 @@ const PASSING = {
   first: ['outage'],
   /** A watch that the server has not confirmed yet, and the first campaign of `lead`. */
   opening: ['outage', 'interruption'],
-  /** An operation that the server has accepted, or that has already outlasted an error. A program's watch stays here. */
+  /** An operation that the server has accepted, or that has outlasted an error. A program's watch stays here. */
   started: ['outage', 'interruption', 'shut out'],
   /** An operation whose permissions were once enough, and that no caller would start again: a map, a queue's key. */
   patient: ['outage', 'interruption', 'shut out', 'denied'],
@@ -104,6 +104,6 @@ const NOT_EXECUTED: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'UNAUTHENTICATED',
 ])
 
-/** Tells whether a write has certainly had no effect. NOSPACE is no proof: the write that exceeds the quota is applied. */
+/** Tells whether a write surely had no effect. NOSPACE is no proof: the write that exceeds the quota is applied. */
 export const wasNotExecuted = (error: unknown): boolean =>
   error instanceof EtcdError && (NOT_EXECUTED.has(error.code) || error.message === PROPOSAL_DROPPED)

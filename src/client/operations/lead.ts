@@ -162,7 +162,7 @@ export class LeaderWorkLoop {
     }
   }
 
-  /** A learner or a changed password is an outage only for this client. For another one, it may be the work's mistake. */
+  /** A learner or a changed password is an outage only for this client. For another, it may be the work's mistake. */
   #isOutage(error: unknown): boolean {
     return isTransient(error) || (kindOf(error) === 'shut out' && this.#channel.shutOuts.has(error as EtcdError))
   }

@@ -117,7 +117,8 @@ class WatchedMap implements LiveMap {
       if (channel.closed.aborted) return
       // A signal usually aborts on purpose. One with a timeout was probably meant to limit only the start.
       const isMeant = signal?.aborted === true && (error as Error | undefined)?.name !== 'TimeoutError'
-      const message = `the map of ${name} has stopped${signal?.aborted === true ? ' at its signal' : ''}: ${errorText(error)}`
+      const where = signal?.aborted === true ? ' at its signal' : ''
+      const message = `the map of ${name} has stopped${where}: ${errorText(error)}`
       channel.report({ type: 'stopped', level: isMeant ? 'info' : 'warn', name, message, error })
     }
     this.#unlisten = onAbort([signal, channel.closed], stop)

@@ -1,5 +1,5 @@
-// Gives each argument of each public call odd values, and those that users of Redis, Redlock and Deno KV write by habit.
-// A value that the argument can mean has its effect. Any other gives a clear error, and changes nothing.
+// Gives each argument of each public call odd values, and those that users of Redis, Redlock and Deno KV write by
+// habit. A value that the argument can mean is accepted. Any other gives a clear error before it is sent.
 import { inspect } from 'node:util'
 import t from 'tap'
 import { seededRandom, seedsToRun } from '#support/base.js'

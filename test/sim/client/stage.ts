@@ -13,7 +13,7 @@ export interface Program {
   readonly client: LinkedClient
   readonly clock: ProcessClock
   readonly reports: ReportEvent[]
-  /** Runs before each call and each response of a stream, and may throw or change it. `nth` counts the calls of the method from 1. */
+  /** Runs before each call and each response of a stream, and may throw or change it. `nth` counts the method's calls. */
   before: (method: string, nth: number, responses: number, response?: unknown) => Promise<void> | void
 }
 
