@@ -36,6 +36,7 @@ scene('a leader that is cut off is told a fifth of its TTL before its successor 
   matches(t, first.reports[1], {
     message: /^the work of job will run again, because its leadership was lost: no route; .* ttl .* longest outage$/,
     error: { code: 'UNAVAILABLE' },
+    endpoint: 'a',
   })
 })
 

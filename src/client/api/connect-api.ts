@@ -43,7 +43,9 @@ export interface ReportEvent {
   /** A sentence for the log, with the cause. */
   readonly message: string
   /** The cause, usually an `EtcdError`. */
-  readonly error: unknown
+  readonly error: Error
+  /** Endpoint that is in use at the time. */
+  readonly endpoint: string
 }
 
 /** One call with all its attempts. Each stream that is opened for watches or lease renewals also counts as a call. */
@@ -57,6 +59,11 @@ export interface Call {
 
 /** Wraps a call. The hook must invoke `run`, which makes the call, and return its promise. */
 export type CallHook = <T>(call: Call, run: () => Promise<T>) => Promise<T>
+
+/** The type of a method lets a hook pass that was declared for the fewer events of an earlier release. */
+interface EventHook {
+  hook(event: ClientEvent): void
+}
 
 export interface ConnectOptions {
   /**
@@ -76,7 +83,7 @@ export interface ConnectOptions {
   /** Timeout in milliseconds of a call with all its attempts, and of the first connection. Default: 10,000. */
   readonly timeoutMs?: number | undefined
   /** Called on connects, disconnects, failed attempts and reports. Meant for logging. Default: some reports warn. */
-  readonly onEvent?: ((event: ClientEvent) => void) | undefined
+  readonly onEvent?: EventHook['hook'] | undefined
   /** Runs around each call, for metrics and traces. */
   readonly onCall?: CallHook | undefined
 }

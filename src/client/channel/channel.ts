@@ -176,7 +176,7 @@ export class ServerChannel implements Channel {
       unary: (...call) => this.life.track(() => this.#unary(...call)),
     })
     this.putLeases = new PutLeases({ unary: (...call) => this.#unary(...call) }, (work) => this.life.track(work))
-    this.report = reportTo(options.onEvent)
+    this.report = reportTo(options.onEvent, () => this.servers.inUse.endpoint)
     this.#onCall = options.onCall ?? PLAIN
     const servers = (this.servers = new Servers(options))
     this.shutOuts = servers.shutOuts

@@ -1,19 +1,19 @@
 // Tells the program what its locks, elections, watches and maps do in the background, so that none of them waits or
 // repeats in silence.
 
-import { errorText } from '../../base/index.js'
+import { asError, errorText } from '../../base/index.js'
 import type { ClientEvent, ReportEvent } from '../api.js'
 import { needsOperator } from '../link/error-kinds.js'
 
-export type Report = (event: ReportEvent) => void
+export type Report = (event: Omit<ReportEvent, 'endpoint' | 'error'> & { readonly error: unknown }) => void
 
 /** Passes reports to `onEvent`. Without it, those of the level `warn` become warnings of the process. */
-export const reportTo = (onEvent: ((event: ClientEvent) => void) | undefined): Report => {
+export const reportTo = (onEvent: ((event: ClientEvent) => void) | undefined, inUse: () => string): Report => {
   if (onEvent === undefined) {
     return ({ level, message }) => (level === 'warn' ? process.emitWarning(`etcd client: ${message}`) : undefined)
   }
   // An error of the hook becomes an unhandled rejection, and does not leave a lock half released.
-  return (event) => void (async () => onEvent(event))()
+  return (event) => void (async () => onEvent({ ...event, error: asError(event.error), endpoint: inUse() }))()
 }
 
 /** Time for which an operation reports the same refusal only once. */

@@ -6,6 +6,6 @@ t.test('logs reports at their level, and no events about connections', async (t)
   const lines: LogLine[] = []
   const onEvent = logReports((line) => void lines.push(line))
   onEvent({ type: 'disconnected', endpoint: 'a' })
-  onEvent({ type: 'lost', level: 'warn', name: 'job', message: 'it is lost', error: undefined })
+  onEvent({ type: 'lost', level: 'warn', name: 'job', message: 'it is lost', error: new Error('gone'), endpoint: 'a' })
   t.strictSame(lines, [{ level: 'warn', message: 'it is lost', fields: { event: 'lost' } }])
 })
