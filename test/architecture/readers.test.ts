@@ -25,6 +25,7 @@ const OTHER_READERS = {
     ...['storage/bbolt/', 'storage/leveldb/', 'storage/snap/', 'storage/values/', 'storage/wal/'],
     ...['storage/encryption/keyring.ts', 'backup/archive/directory-store.ts', 'server/import/version-mark.ts'],
     ...['server/bootstrap/formation/cluster-record.ts', 'server/bootstrap/replacement-record.ts'],
+    ...['server/bootstrap/witness.ts'],
     ...['server/bootstrap/replace/old-data.ts', 'host/pid-lock.ts', 'host/rotating-file.ts'],
     'tools/cli/common/snapshot-file.ts',
   ],

@@ -24,6 +24,29 @@ export type ClientEvent =
     }
   /** `discoverMembers` has found other endpoints. */
   | { readonly type: 'members'; readonly endpoints: readonly string[] }
+  | ReportEvent
+
+/** Something that has happened to a lock, an election, a watch or a map, and that no failed call shows. */
+export interface ReportEvent {
+  /**
+   * - `lost`: a lock or a leadership has ended against its holder's will.
+   * - `repeated`: `lead` will run its work again.
+   * - `failed`: a campaign of `lead` has failed, and another one follows.
+   * - `blocked`: an operation waits behind a key that is no candidate's, or the server refuses it for now.
+   * - `stopped`: a map no longer follows its keys, although neither it nor its client was closed.
+   */
+  readonly type: 'lost' | 'repeated' | 'failed' | 'blocked' | 'stopped'
+  /** Without `onEvent`, the level `warn` causes a warning of the process. */
+  readonly level: 'info' | 'warn'
+  /** Name of the lock or election, or the first key of the watch or map, without the prefix of its namespace. */
+  readonly name: string
+  /** A sentence for the log, with the cause. */
+  readonly message: string
+  /** The cause, usually an `EtcdError`. */
+  readonly error: Error
+  /** Endpoint that is in use at the time. */
+  readonly endpoint: string
+}
 
 /** One call with all its attempts. Each stream that is opened for watches or lease renewals also counts as a call. */
 export interface Call {
@@ -36,6 +59,11 @@ export interface Call {
 
 /** Wraps a call. The hook must invoke `run`, which makes the call, and return its promise. */
 export type CallHook = <T>(call: Call, run: () => Promise<T>) => Promise<T>
+
+/** The type of a method lets a hook pass that was declared for the fewer events of an earlier release. */
+interface EventHook {
+  hook(event: ClientEvent): void
+}
 
 export interface ConnectOptions {
   /**
@@ -54,8 +82,8 @@ export interface ConnectOptions {
   readonly tls?: TlsOptions | undefined
   /** Timeout in milliseconds of a call with all its attempts, and of the first connection. Default: 10,000. */
   readonly timeoutMs?: number | undefined
-  /** Called on connects, disconnects and failed attempts. Meant for logging. */
-  readonly onEvent?: ((event: ClientEvent) => void) | undefined
+  /** Called on connects, disconnects, failed attempts and reports. Meant for logging. Default: some reports warn. */
+  readonly onEvent?: EventHook['hook'] | undefined
   /** Runs around each call, for metrics and traces. */
   readonly onCall?: CallHook | undefined
 }

@@ -22,6 +22,7 @@ import { optionsToArguments } from '../config/index.js'
 import type { Member, MemberOptions } from './api.js'
 import type { TlsOptions } from '../../client/api.js'
 import { type Certificates, deriveCertificates } from './certificates.js'
+import { logReports } from './client-reports.js'
 import { MemberDirectory } from './directory.js'
 import { type Log, logTo } from './log.js'
 import type { MemberProcess } from './member-process.js'
@@ -75,7 +76,7 @@ export async function startMember(options: MemberOptions): Promise<Member> {
       child?.markStarted()
       const names = child?.differences?.join(', ')
       if (names) warn(`the member of another worker is shared, and has other options until that one stops: ${names}`)
-      return connectTo(topology, tlsOptionsOf(tls, filesIn()), over)
+      return connectTo(topology, tlsOptionsOf(tls, filesIn()), log, over)
     })
     return memberOf(client, share, topology, log)
   } catch (error) {
@@ -142,7 +143,7 @@ const tlsOptionsOf = ({ ca, client }: Certificates, files: MemberDirectory | und
     ? { ca, ...client }
     : { caFile: files.pem('ca'), certFile: files.pem('client'), keyFile: files.pem('client-key') }
 
-async function connectTo({ own, peers }: Topology, tls: TlsOptions, signal: AbortSignal) {
+async function connectTo({ own, peers }: Topology, tls: TlsOptions, log: Log, signal: AbortSignal) {
   const others = peers.filter(({ name }) => name !== own?.name).map(clientUrlOf)
   // Rotate the list at random, so that instances without a member do not all connect to the same one.
   others.push(...others.splice(0, systemRandom.below(peers.length)))
@@ -151,7 +152,7 @@ async function connectTo({ own, peers }: Topology, tls: TlsOptions, signal: Abor
   // `isDirect` ignores any HTTP proxy, as the members do among themselves. A proxy to the internet would break the
   // client only later, when it fails over to another member.
   const env = { ...host, lookup: lookupWithLibc, prefersFirst: own !== undefined, isDirect: true }
-  const connected = await connectWith(env, { endpoints, tls })
+  const connected = await connectWith(env, { endpoints, tls, onEvent: logReports(log) })
   if (signal.aborted) await connected.close()
   signal.throwIfAborted()
   return connected
