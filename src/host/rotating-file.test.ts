@@ -7,6 +7,7 @@ import {
   renameSync,
   rmSync,
   statSync,
+  truncateSync,
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
@@ -138,6 +139,19 @@ t.test('prunes and compresses at the start, and counts a half-compressed file on
   for (const name of [nameAt(0), nameAt(1), nameAt(2), `${nameAt(2)}.gz`]) writeFileSync(join(directory, name), 'x')
   await new RotatingFile(join(directory, 'etcd.log'), options({ maxBackups: 2, compress: true }), t.error).close()
   t.same(readdirSync(directory).sort(), [`${nameAt(1)}.gz`, `${nameAt(2)}.gz`, 'etcd.log'])
+})
+
+t.test('does not hold a whole file in memory to compress it', async (t) => {
+  const directory = temporaryDirectory(t)
+  const [old, sizeBytes] = [join(directory, 'etcd-2026-01-02T00-00-00.000.log'), 128 * 1024 * 1024]
+  writeFileSync(old, '')
+  truncateSync(old, sizeBytes)
+  const before = process.resourceUsage().maxRSS
+  await new RotatingFile(join(directory, 'etcd.log'), options({ compress: true }), t.error).close()
+  const grownBytes = 1024 * (process.resourceUsage().maxRSS - before)
+  t.ok(grownBytes < (3 * sizeBytes) / 4, `${grownBytes} bytes more`)
+  const packed = readFileSync(`${old}.gz`)
+  t.equal(packed.readUint32LE(packed.length - 4), sizeBytes, 'gzip ends with the size of its input')
 })
 
 t.test('the next rotation creates a manually deleted file again', { skip: lacks.unlink }, async (t) => {

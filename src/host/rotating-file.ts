@@ -1,10 +1,20 @@
 // A log file that is renamed when it grows too large; old ones are compressed and deleted in the background.
 
-import { closeSync, existsSync, fstatSync, mkdirSync, openSync, renameSync, statSync, writeSync } from 'node:fs'
-import { open, readFile, readdir, rename, rm, stat } from 'node:fs/promises'
+import {
+  closeSync,
+  createReadStream,
+  existsSync,
+  fstatSync,
+  mkdirSync,
+  openSync,
+  renameSync,
+  statSync,
+  writeSync,
+} from 'node:fs'
+import { open, readdir, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { basename, dirname, extname, join } from 'node:path'
-import { promisify } from 'node:util'
-import { gzip } from 'node:zlib'
+import { pipeline } from 'node:stream/promises'
+import { createGzip } from 'node:zlib'
 import { asError } from '../base/index.js'
 import { copyAccess, copyAccessSync } from './file-access.js'
 
@@ -189,11 +199,12 @@ export const listRotatedFiles = (
 }
 
 const pack = async (path: string): Promise<void> => {
-  const packed = await promisify(gzip)(await readFile(path))
+  const access = await stat(path)
   const file = await open(`${path}.gz.tmp`, 'w', MODE)
   try {
-    await copyAccess(await stat(path), file)
-    await file.writeFile(packed)
+    await copyAccess(access, file)
+    // Stream it: a whole log in memory could get the member killed, and each start would then try the same file again.
+    await pipeline(createReadStream(path), createGzip(), (packed) => writeFile(file, packed))
   } finally {
     await file.close()
   }
