@@ -265,6 +265,21 @@ const results = {
     },
     { priorities: [2, 1, 0] },
   ),
+  'a leader that stops prefers a higher priority that has just restarted': await play(
+    async (stage) => {
+      const [leader, preferred] = (await stage.bootstrap(3)) as [Machine, Machine, Machine]
+      await stage.world.timeline.sleep(6000)
+      await moveLeader(stage, leader)
+      const { flags } = preferred
+      await preferred.stop()
+      await stage.world.timeline.sleep(3000)
+      preferred.start(flags)
+      await stage.serving(preferred)
+      await leader.stop()
+      assert.equal(stage.world.leader?.name, preferred.name)
+    },
+    { priorities: [2, 1, 0] },
+  ),
   'a leader is removed although its successor has entries to apply first': await play(async (stage) => {
     const machines = await cluster(stage, 3)
     const [leader, , b] = machines

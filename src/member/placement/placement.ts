@@ -11,7 +11,7 @@ import type { RaftDriver } from '../consensus/raft-driver.js'
 import { LinkProbeExchange } from './probes.js'
 import { LeaderFitness } from './fitness.js'
 import type { LinkThresholdTicks } from './link-gauge.js'
-import { type TransferDecision, type Voter, badLinksOf, decideLeaderTransfer, rankSuccessors } from './policy.js'
+import { type TransferDecision, type Voter, badLinksOf, decideLeaderTransfer, rankForLeaving } from './policy.js'
 import { PreferredLeaderBackoff } from './preferred-leader-backoff.js'
 import { PlacementReport, type PlacementReportParts } from './report.js'
 import { TransferCooldown } from './cooldown.js'
@@ -136,7 +136,7 @@ export class LeaderPlacement {
       return this.#isCurrent(node.stable) ? [...own, ...connected] : [...connected, ...own]
     }
     const voters = this.#describeVoters([...new Set([...connected, ...others])], clock.monotonicMs())
-    return rankSuccessors({ voters }).flatMap(({ id }) => (connected.includes(id) ? [id] : []))
+    return rankForLeaving(voters).flatMap(({ id }) => (connected.includes(id) ? [id] : []))
   }
 
   /** Tells whether this member or a voter that it hears from is connected to `id`. */

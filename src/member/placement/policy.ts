@@ -146,3 +146,10 @@ export const rankSuccessors = (situation: Pick<TransferPolicyInput, 'voters'>): 
       compareRanks(a.rank, b.rank) ||
       b.match - a.match,
   )
+
+/**
+ * Orders the voters for a leader that stops or is removed: ranks count before links and disks. A voter that has just
+ * restarted has no clean link yet, so a rolling restart would otherwise make a voter of low priority the leader.
+ */
+export const rankForLeaving = (voters: readonly Voter[]): Voter[] =>
+  rankSuccessors({ voters }).sort((a, b) => Number(b.keepsUp) - Number(a.keepsUp) || compareRanks(a.rank, b.rank))
