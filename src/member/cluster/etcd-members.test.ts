@@ -75,6 +75,9 @@ t.test('warns while authentication is on and an etcd member checks fewer permiss
   t.same([await warnings(), one.warning], [[], undefined], 'after its upgrade')
   versions.set(3n, '3.5.29')
   matches(t, await warnings(), [/on 3 \(3\.5\.29\)/])
+  authStore.enabled = false
+  t.equal(one.warning, undefined, 'after authentication is turned off')
+  authStore.enabled = true
   etcd.delete(3n)
   t.equal(one.warning, undefined, 'after its replacement')
 })

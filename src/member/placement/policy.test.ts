@@ -2,7 +2,7 @@ import t from 'tap'
 import { matches } from '#support/match.js'
 import { memberId } from '../../base/index.js'
 import type { LinkGrade } from './link-gauge.js'
-import { type TransferPolicyInput, type Voter, decideLeaderTransfer, rankSuccessors } from './policy.js'
+import { type TransferPolicyInput, type Voter, decideLeaderTransfer, rankForLeaving, rankSuccessors } from './policy.js'
 
 const id = (n: number) => memberId(BigInt(n))
 /** The leader is 1. Without `clean` the voter sends no probes. */
@@ -79,6 +79,14 @@ t.test('a voter that keeps up comes before better links, ranks and logs', async 
   t.same(order(worst, best), [2, 3])
   t.same(order({ ...best, keepsUp: false }, worst), [3, 2])
   t.equal(targetOf([{ ...best, keepsUp: false }, worst], { disk: 'a write of the log hangs' }), 3)
+})
+
+t.test('a leader that leaves prefers a voter that keeps up, then ranks, then links', async (t) => {
+  const restarted = { ...voter(2, 'unsure', []), rank: { priority: 1, electionMs: 1000 } }
+  const others = [voter(3, 'unsure', []), voter(4, 'clean', [1, 3])]
+  const order = (...voters: Voter[]) => rankForLeaving(voters).map((each) => Number(each.id))
+  t.same(order(...others, restarted), [2, 4, 3])
+  t.same(order({ ...restarted, keepsUp: false }, ...others), [4, 3, 2])
 })
 
 t.test('priorities', async (t) => {

@@ -47,3 +47,10 @@ t.test('a member without a status must tell its version in another way', async (
   matches(t, (await check([NEW, {}])).reasons, [/on m2 is unknown; .*--endpoints/])
   t.same((await check([NEW, { health: 'down' }])).reasons, [], 'a member that is down has its own error')
 })
+
+t.test('refuses a replacement during a NOSPACE alarm, at any release', async (t) => {
+  const ask = { versionAt: async () => '', isAuthOff: async () => true }
+  const during = (alarm: string) => reasonsNotToMix({ members: [], alarms: [{ alarm, member: 'm1' }] }, ask)
+  matches(t, await during('NOSPACE'), [/during a NOSPACE alarm.*alarm disarm/])
+  t.same(await during('CORRUPT'), [])
+})
