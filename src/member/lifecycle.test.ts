@@ -11,7 +11,13 @@ t.test('decides anew which entries other members need before it removes segments
   const lifecycle = new Lifecycle(
     { clock: new HandClock(), started: { log } } as unknown as MemberParts,
     { heartbeatMs: 100, segmentsMax: 5 } as unknown as MemberOptions,
-    { logSnapshots: { take: step('snapshot') }, storedLog: { keep: step('keep') } } as unknown as MemberLoop,
+    {
+      apply: {},
+      consensus: { storedLog: { keep: step('keep') } },
+      read: {},
+      write: {},
+      snapshot: { logSnapshots: { take: step('snapshot') } },
+    } as unknown as MemberLoop,
   )
   await lifecycle.shortenLog()
   t.same(steps, ['snapshot', 'release', 'keep', 'purge'])

@@ -36,12 +36,14 @@ export class Lifecycle {
 
   constructor(parts: MemberParts, options: MemberOptions, loop: MemberLoop) {
     const { clock, lessor } = parts
-    const { leadership, proposer, leaseClock } = loop
+    const { leadership } = loop.read
+    const { proposer } = loop.write
+    const { leaseClock } = loop.apply
     this.#parts = parts
     this.#options = options
     this.#loop = loop
     this.#ticks = new TickSource(clock, options.heartbeatMs, () => this.#tick())
-    const { driver, revocations } = loop
+    const { driver, revocations } = loop.consensus
     this.#leaseKeeper = new LeaseKeeper({ driver, revocations, lessor, leadership, proposer, clock, leaseClock })
   }
 
@@ -51,7 +53,10 @@ export class Lifecycle {
    * @throws VersionTooLow, and DataInconsistent if the initial check is enabled
    */
   async open(): Promise<void> {
-    const { cluster, lag, space, driver, leadership } = this.#loop
+    const { cluster } = this.#loop
+    const { lag, leadership } = this.#loop.read
+    const { space } = this.#loop.write
+    const { driver } = this.#loop.consensus
     const { clock, membership, started } = this.#parts
     cluster.version.verify()
     updatePeerConnections(this.#parts)
@@ -61,7 +66,7 @@ export class Lifecycle {
     this.#timers.push(
       clock.every(HOUSEKEEPING_MS, () => this.#housekeep()),
       clock.every(PURGE_PERIOD_MS, () => {
-        this.#loop.storedLog.observe()
+        this.#loop.consensus.storedLog.observe()
         this.#purge()
       }),
     )
@@ -89,7 +94,8 @@ export class Lifecycle {
 
   #startUpkeep(): void {
     const { clock, logger, store, alarms, membership, started, eventHistory } = this.#parts
-    const { leadership, proposer, noSpace, space } = this.#loop
+    const { leadership } = this.#loop.read
+    const { proposer, noSpace, space } = this.#loop.write
     const { autoCompaction, autoDisarm, quotaBytes } = this.#options
     const compactor = startCompactor(autoCompaction, { clock, logger, store, leadership, proposer })
     if (compactor !== undefined) this.#timers.push(compactor)
@@ -115,10 +121,10 @@ export class Lifecycle {
   /** See `Member.revokeExpiredLeases`. */
   revokeExpiredLeases(): boolean {
     const { lessor, membership, network, started } = this.#parts
-    if (this.isClosing || !lessor.hasExpired(this.#loop.leaseClock.nowMs())) return false
+    if (this.isClosing || !lessor.hasExpired(this.#loop.apply.leaseClock.nowMs())) return false
     const voters = membership.members().flatMap(({ id, isLearner }) => (isLearner ? [] : id))
     const connected = countConnectedSince(network, Infinity, started.memberId, voters)
-    if (connected < quorumOf(voters.length) && !this.#loop.driver.node.isAlone) return false
+    if (connected < quorumOf(voters.length) && !this.#loop.consensus.driver.node.isAlone) return false
     this.#leaseKeeper.scan()
     return true
   }
@@ -128,10 +134,11 @@ export class Lifecycle {
    * for a leader fail after an election timeout without one. Resolves soon, even when no other member responds.
    */
   async handOver(): Promise<void> {
-    this.#handedOverIn = this.#loop.driver.node.term
+    this.#handedOverIn = this.#loop.consensus.driver.node.term
     this.#leaderlessSinceMs ??= this.#parts.clock.monotonicMs()
     if (this.#loop.hasFailed || this.#isRemoved) return
-    const { cluster, driver, witness } = this.#loop
+    const { cluster } = this.#loop
+    const { driver, witness } = this.#loop.consensus
     const { network: links, clock } = this.#parts
     const transfer = (): Promise<void> => cluster.beforeStop()
     await (witness === undefined ? transfer() : stopBesidePartner({ driver, links, clock }, transfer))
@@ -139,15 +146,20 @@ export class Lifecycle {
 
   /** Fails pending calls, finishes running writes and closes the log. The backend belongs to the caller. Idempotent. */
   close(): Promise<void> {
-    this.#loop.proposer.close()
-    this.#loop.barrier.refuse()
+    this.#loop.write.proposer.close()
+    this.#loop.read.barrier.refuse()
     this.#closing ??= this.#close()
     return this.#closing
   }
 
   async #close(): Promise<void> {
-    const { watches, leadership, driver, space, cluster, barrier, appliedWaits, applier, proposer } = this.#loop
-    const { peerSnapshots, clientSnapshots, logSnapshots, committer } = this.#loop
+    const { watches, cluster } = this.#loop
+    const { leadership, barrier, appliedWaits } = this.#loop.read
+    const { driver } = this.#loop.consensus
+    const { space, proposer } = this.#loop.write
+    const { applier } = this.#loop.apply
+    const { peerSnapshots, clientSnapshots, logSnapshots } = this.#loop.snapshot
+    const { committer } = this.#loop.write
     // Yield once, so that `close` has set `#closing`, and new calls are refused, before any part is closed.
     await Promise.resolve()
     watches.close()
@@ -160,7 +172,7 @@ export class Lifecycle {
     cluster.close()
     this.#leaseKeeper.close()
     barrier.close()
-    this.#loop.termCheck.close()
+    this.#loop.read.termCheck.close()
     appliedWaits.close()
     // Stop the driver first, so that an aborted installation is not reported as a failure.
     const stopped = driver.stop()
@@ -168,7 +180,7 @@ export class Lifecycle {
     await peerSnapshots.close()
     await clientSnapshots.close()
     await stopped
-    await this.#loop.storedLog.idle()
+    await this.#loop.consensus.storedLog.idle()
     proposer.failAll(errors.stopped)
     this.#parts.lessor.demote()
     await logSnapshots.close()
@@ -206,42 +218,47 @@ export class Lifecycle {
 
   /** Fails pending and new calls with `errors.stopped`. */
   #refuse(): void {
-    const { proposer, barrier, appliedWaits } = this.#loop
+    const { proposer } = this.#loop.write
+    const { barrier, appliedWaits } = this.#loop.read
     this.#refuses = true
     proposer.close()
     proposer.failAll(errors.stopped)
     barrier.close()
-    this.#loop.termCheck.close()
+    this.#loop.read.termCheck.close()
     appliedWaits.close()
   }
 
   #tick(): void {
-    const { machine, leaseClock, leadership, driver } = this.#loop
+    const { machine, leaseClock } = this.#loop.apply
+    const { leadership } = this.#loop.read
+    const { driver } = this.#loop.consensus
     const { isMidEntry, appliedIndex } = machine
     leaseClock.onTick(isMidEntry ? appliedIndex + 1 : undefined)
     leadership.onTick(this.#parts.clock.monotonicMs())
     driver.tick()
-    this.#loop.placement.tick(this.#handedOverIn !== undefined)
+    this.#loop.consensus.placement.tick(this.#handedOverIn !== undefined)
   }
 
   /** Measures the lag of a learner, and of a joining member that is not in its own membership yet. */
   #measureLag(): void {
-    if (this.#parts.membership.get(this.#parts.started.memberId)?.isLearner !== false) this.#loop.lag?.measure()
+    if (this.#parts.membership.get(this.#parts.started.memberId)?.isLearner !== false) this.#loop.read.lag?.measure()
   }
 
   #housekeep(): void {
-    const { proposer, cluster, metrics, barrier, appliedWaits, leadership } = this.#loop
+    const { proposer } = this.#loop.write
+    const { cluster, metrics } = this.#loop
+    const { barrier, appliedWaits, leadership } = this.#loop.read
     const nowMs = this.#parts.clock.monotonicMs()
     const expired = proposer.tick(nowMs) + cluster.tick(nowMs)
     if (expired > 0) metrics.proposalsFailed.inc(expired)
     if (barrier.tick(nowMs)) metrics.readIndexesFailed.inc()
-    this.#loop.termCheck.tick(nowMs)
+    this.#loop.read.termCheck.tick(nowMs)
     appliedWaits.tick(nowMs)
-    this.#loop.diskWatch.tick()
-    this.#loop.catchUp.tick()
-    this.#loop.admission.tick()
-    this.#loop.catchUpReport.tick(nowMs)
-    this.#loop.witness?.tick(nowMs)
+    this.#loop.consensus.diskWatch.tick()
+    this.#loop.consensus.catchUp.tick()
+    this.#loop.write.admission.tick()
+    this.#loop.snapshot.catchUpReport.tick(nowMs)
+    this.#loop.consensus.witness?.tick(nowMs)
     if (this.#leaderlessSinceMs === undefined) return
     const electionMs = this.#options.electionTicks * this.#options.heartbeatMs
     if (leadership.leader !== NO_MEMBER) this.#leaderlessSinceMs = nowMs
@@ -254,8 +271,8 @@ export class Lifecycle {
    */
   async shortenLog(): Promise<void> {
     const { log } = this.#parts.started
-    await this.#loop.logSnapshots.take()
-    await log.release(this.#loop.logSnapshots.lastIndex)
+    await this.#loop.snapshot.logSnapshots.take()
+    await log.release(this.#loop.snapshot.logSnapshots.lastIndex)
     await this.#purging
     this.#purge(Math.min(1, this.#options.segmentsMax))
     await this.#purging
@@ -263,7 +280,7 @@ export class Lifecycle {
 
   #purge(segmentsMax = this.#options.segmentsMax): void {
     const { snapshotsMax } = this.#options
-    this.#loop.storedLog.keep()
+    this.#loop.consensus.storedLog.keep()
     this.#purging ??= this.#parts.started.log
       .purge(segmentsMax, snapshotsMax)
       .catch((error: unknown) => this.#parts.logger.error('failed to purge files', { error }))
@@ -273,14 +290,14 @@ export class Lifecycle {
   /** Returns the space of deleted data to the file system. */
   async reclaim(): Promise<void> {
     // Make up for a skipped Raft snapshot. Otherwise only further writes would trigger it, and NOSPACE refuses those.
-    if (this.#loop.logSnapshots.isOverdue) await this.#loop.space?.shortenLog()
+    if (this.#loop.snapshot.logSnapshots.isOverdue) await this.#loop.write.space?.shortenLog()
     const run = (): Promise<void> => this.#reclaimStore()
-    return this.#loop.space?.aroundReclaim(run) ?? run()
+    return this.#loop.write.space?.aroundReclaim(run) ?? run()
   }
 
   async #reclaimStore(): Promise<void> {
     await this.#parts.store.defragment()
-    await this.#loop.committer.commit()
+    await this.#loop.write.committer.commit()
     await this.#parts.backend.reclaim()
     this.#parts.store.noteReclaimed()
   }

@@ -66,22 +66,28 @@ export interface LoopHost {
  * the groups are built, so they may be read only in callbacks, and no constructor may call those.
  */
 interface LaterParts {
-  /** The state machine ignores the quota while the member catches up. */
-  readonly catchUp: CatchUp
-  /** `StoredLog` and `CatchUp` let consensus continue when their work on the disk has ended. */
-  readonly driver: RaftDriver
-  /** Consensus asks which member should lead, and reports its events. */
-  readonly placement: LeaderPlacement
-  readonly witness: WitnessReport | undefined
-  /** `DiskWatch` times the running batch of the backend. */
-  readonly committer: BackendCommitter
-  /** Free disk space limits the entries that a follower accepts, and the segments that stay for other members. */
-  readonly space: SpaceGuard | undefined
-  /** `SpaceGuard` holds back proposals, but also makes some itself, and raises NOSPACE with one. */
-  readonly proposer: Proposer
-  readonly noSpace: NoSpaceAlarm
-  /** Consensus asks for a snapshot to send. `StoredLog` and `SpaceGuard` ask whether one is on its way. */
-  readonly peerSnapshots: PeerSnapshots
+  readonly consensus: {
+    /** The state machine ignores the quota while the member catches up. */
+    readonly catchUp: CatchUp
+    /** `StoredLog` and `CatchUp` let consensus continue when their work on the disk has ended. */
+    readonly driver: RaftDriver
+    /** Consensus asks which member should lead, and reports its events. */
+    readonly placement: LeaderPlacement
+    readonly witness: WitnessReport | undefined
+  }
+  readonly write: {
+    /** `DiskWatch` times the running batch of the backend. */
+    readonly committer: BackendCommitter
+    /** Free disk space limits the entries that a follower accepts, and the segments that stay for other members. */
+    readonly space: SpaceGuard | undefined
+    /** `SpaceGuard` holds back proposals, but also makes some itself, and raises NOSPACE with one. */
+    readonly proposer: Proposer
+    readonly noSpace: NoSpaceAlarm
+  }
+  readonly snapshot: {
+    /** Consensus asks for a snapshot to send. `StoredLog` and `SpaceGuard` ask whether one is on its way. */
+    readonly peerSnapshots: PeerSnapshots
+  }
 }
 
 /** The inputs that all groups share. */
@@ -95,10 +101,11 @@ export interface GroupInputs {
   readonly onFatal: (error: Error) => void
 }
 
-type ApplyGroup = ReturnType<typeof buildApplyGroup>
-type ConsensusGroup = ReturnType<typeof buildConsensusGroup>
-type ReadGroup = ReturnType<typeof buildReadGroup>
-type WriteGroup = ReturnType<typeof buildWriteGroup>
+export type ApplyGroup = ReturnType<typeof buildApplyGroup>
+export type ConsensusGroup = ReturnType<typeof buildConsensusGroup>
+export type ReadGroup = ReturnType<typeof buildReadGroup>
+export type WriteGroup = ReturnType<typeof buildWriteGroup>
+export type SnapshotGroup = ReturnType<typeof buildSnapshotGroup>
 
 /** Builds the state machine, and the queue of committed entries in front of it. */
 export function buildApplyGroup(
@@ -108,7 +115,7 @@ export function buildApplyGroup(
   const { store, lessor, alarms, membership, authStore, rows, clock, logger } = parts
   const { heartbeatMs, quotaBytes } = options
   const leaseClock = new LeaseClock(clock, heartbeatMs)
-  const waivesQuota = (): boolean => later.catchUp.waivesQuota
+  const waivesQuota = (): boolean => later.consensus.catchUp.waivesQuota
   const machine = new StateMachine(
     {
       store,
@@ -155,22 +162,22 @@ export function buildConsensusGroup(
     log: started.log,
     catchUpEntries: options.snapshot.catchUpEntries,
     startIndex: started.recovered.snapshot?.index ?? NO_INDEX,
-    driver: () => later.driver,
-    snapshotIndex: () => later.peerSnapshots.heldIndex,
-    spaceFor: () => later.space?.keepsLogFor ?? 'all',
+    driver: () => later.consensus.driver,
+    snapshotIndex: () => later.snapshot.peerSnapshots.heldIndex,
+    spaceFor: () => later.write.space?.keepsLogFor ?? 'all',
   })
   const node = startNode(parts, options, {
     entrySource: storedLog,
-    snapshotSource: (floor) => later.peerSnapshots.source(floor),
+    snapshotSource: (floor) => later.snapshot.peerSnapshots.source(floor),
     unreadableIndex,
     isReachable: (id) => network.activeSinceMs(id) !== undefined,
-    rankOf: (id) => later.placement.rankOf(id),
-    isSlow: () => later.placement.isSlow,
-    successor: () => later.placement.successors()[0],
+    rankOf: (id) => later.consensus.placement.rankOf(id),
+    isSlow: () => later.consensus.placement.isSlow,
+    successor: () => later.consensus.placement.successors()[0],
     tracer: {
       trace: (event) => {
-        later.placement.onEvent(event)
-        later.witness?.onEvent(event)
+        later.consensus.placement.onEvent(event)
+        later.consensus.witness?.onEvent(event)
       },
     },
   })
@@ -178,7 +185,7 @@ export function buildConsensusGroup(
   const isStoreFull = (): boolean => applier.isWaiting
   const bytesMax = uncommittedBytesMax(options.memory)
   const pace = new LeaderPace({ node, heartbeatMs, electionTicks, uncommittedBytesMax: bytesMax, isStoreFull })
-  const space = (): SpaceGuard | undefined => later.space
+  const space = (): SpaceGuard | undefined => later.write.space
   const catchUp = new CatchUp({
     node,
     clock,
@@ -190,7 +197,7 @@ export function buildConsensusGroup(
     awayMs: electionTicks * heartbeatMs,
     requestBytesMax: options.maxRequestBytes,
     reclaim: () => host.reclaim(),
-    onRoom: () => later.driver.pump(),
+    onRoom: () => later.consensus.driver.pump(),
   })
   const logBytesMax = followerLogBytes(options.memory)
   const followerPace = new FollowerPace({ node, logBytesMax, catchUp, space, eventHistory })
@@ -198,7 +205,7 @@ export function buildConsensusGroup(
     node,
     logger,
     metrics: parts.metrics,
-    committer: () => later.committer,
+    committer: () => later.write.committer,
     leaderCommit: () => catchUp.leaderCommit,
   })
   const { witnessStore, tickets, random } = parts
@@ -254,6 +261,8 @@ export function buildReadGroup(
     busyPoll: parts.busyPoll,
     isMidEntry: () => machine.isMidEntry,
   })
+  // With this second barrier, a leader confirms that it still leads before it answers a lease renewal. It does not wait
+  // for entries to be applied, so a hanging disk does not delay renewals.
   const termCheck = new ReadBarrier({
     clock,
     ids,
@@ -314,10 +323,10 @@ export function buildWriteGroup(
       disk: parts.disk,
       committer,
       barrier,
-      proposer: () => later.proposer,
-      noSpace: () => later.noSpace,
+      proposer: () => later.write.proposer,
+      noSpace: () => later.write.noSpace,
       hasLeader: () => leadership.leader !== NO_MEMBER,
-      isReceiving: () => later.peerSnapshots.isReceiving,
+      isReceiving: () => later.snapshot.peerSnapshots.isReceiving,
       isCatchingUp: () => catchUp.isActive,
       shortenLog: () => host.shortenLog(),
     })

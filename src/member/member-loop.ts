@@ -28,7 +28,6 @@ import {
   type AppliedPoint,
   type ApplyOutcome,
   type ConfigDecision,
-  type StateMachine,
   type StateMachineListener,
   confStateJson,
   confStateOf,
@@ -37,31 +36,20 @@ import { type Index, type MemberId, NO_INDEX, NO_MEMBER, type Term, hexId } from
 import { type LogEntry, schedulerOf } from '../env/index.js'
 import type { raftpb } from '../proto/index.js'
 import type { MemberObserver } from './api.js'
-import type { Admission } from './admission.js'
 import type { Cluster } from './cluster/cluster.js'
 import { updatePeerConnections } from './cluster/peers.js'
-import type { Applier, ApplierListener } from './consensus/applier.js'
-import type { CatchUp } from './consensus/catch-up.js'
-import type { CatchUpReport } from './consensus/catch-up-report.js'
-import type { DiskWatch } from './consensus/disk-watch.js'
-import type { FollowerPace } from './consensus/follower-pace.js'
-import type { LeaderPace } from './consensus/leader-pace.js'
-import type { LeaderTracker } from './consensus/leadership.js'
+import type { ApplierListener } from './consensus/applier.js'
 import { isLowerVersion } from './cluster/version-rules.js'
-import type { LogRetention } from './consensus/log-retention.js'
-import type { RaftDriver, RaftObserver } from './consensus/raft-driver.js'
-import type { StoredLog } from './consensus/stored-log.js'
-import type { LeaderPlacement } from './placement/placement.js'
-import type { AppliedWaits } from './inflight/applied-waits.js'
-import type { Proposer } from './inflight/proposer.js'
-import type { ReadBarrier } from './inflight/read-barrier.js'
-import type { ReplicaLag } from './inflight/replica-lag.js'
+import type { RaftObserver } from './consensus/raft-driver.js'
 import { RequestIds } from './inflight/request-ids.js'
-import type { LeaseClock } from './leases/lease-clock.js'
-import type { UnappliedRevocations } from './leases/revocations.js'
 import {
+  type ApplyGroup,
+  type ConsensusGroup,
   type GroupInputs,
   type LoopHost,
+  type ReadGroup,
+  type SnapshotGroup,
+  type WriteGroup,
   buildApplyGroup,
   buildCluster,
   buildConsensusGroup,
@@ -72,58 +60,22 @@ import {
 } from './loop-groups.js'
 import { type MemberMetrics, memberMetrics } from './member-metrics.js'
 import type { MemberOptions, MemberParts } from './member-parts.js'
-import type { NoSpaceAlarm } from './no-space.js'
-import type { ClientSnapshots } from './snapshot/client-snapshots.js'
-import type { PeerSnapshots } from './snapshot/peer-snapshots.js'
-import type { SpaceGuard } from './space-guard.js'
-import type { BackendCommitter } from './state/backend-committer.js'
-import type { LogSnapshots } from './state/log-snapshots.js'
 import type { WatchPump } from './watch-pump.js'
-import type { WitnessReport } from './witness/report.js'
 
 /** Holds the parts of a member and passes events between them. `Lifecycle` opens and closes the parts. */
 export class MemberLoop implements StateMachineListener, RaftObserver, ApplierListener {
   readonly ids: RequestIds
   readonly metrics: MemberMetrics
-  readonly machine: StateMachine
-  readonly applier: Applier
-  readonly leaseClock: LeaseClock
-  readonly revocations: UnappliedRevocations
-  readonly driver: RaftDriver
-  readonly barrier: ReadBarrier
-  /**
-   * A second read barrier, by which a leader confirms that it still leads before it answers a lease renewal. It does
-   * not wait for entries to be applied, so a hanging disk does not delay renewals.
-   */
-  readonly termCheck: ReadBarrier
-  /** Lag of a read replica; undefined on other members. */
-  readonly lag: ReplicaLag | undefined
-  readonly leadership: LeaderTracker
-  readonly committer: BackendCommitter
-  readonly proposer: Proposer
-  readonly noSpace: NoSpaceAlarm
-  readonly pace: LeaderPace
-  readonly followerPace: FollowerPace
-  readonly diskWatch: DiskWatch
-  readonly placement: LeaderPlacement
-  /** Undefined without a witness. */
-  readonly witness: WitnessReport | undefined
-  /** Guard against a full disk; undefined without a disk. */
-  readonly space: SpaceGuard | undefined
-  readonly admission: Admission
-  readonly appliedWaits: AppliedWaits
-  readonly storedLog: StoredLog
-  readonly catchUp: CatchUp
-  readonly catchUpReport: CatchUpReport
-  readonly logSnapshots: LogSnapshots
-  readonly peerSnapshots: PeerSnapshots
-  readonly clientSnapshots: ClientSnapshots
+  readonly apply: ApplyGroup
+  readonly consensus: ConsensusGroup
+  readonly read: ReadGroup
+  readonly write: WriteGroup
+  readonly snapshot: SnapshotGroup
   readonly watches: WatchPump
   readonly cluster: Cluster
   readonly #parts: MemberParts
   readonly #options: MemberOptions
   readonly #observers: readonly MemberObserver[]
-  readonly #retention: LogRetention
   /** Whether applied entries stay in memory for absent members, because the disk may not keep them (`LogRetention`). */
   #hasLongTail = false
   #failed = false
@@ -137,44 +89,12 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
     const onFatal = (error: Error): void => this.onFatal(error)
     const inputs: GroupInputs = { parts, options, host, later: this, ids: this.ids, metrics: this.metrics, onFatal }
 
-    const apply = buildApplyGroup(inputs, this)
-    this.leaseClock = apply.leaseClock
-    this.machine = apply.machine
-    this.applier = apply.applier
-
-    const consensus = buildConsensusGroup(inputs, apply, this, (id) => this.#unreadableIndex(id))
-    this.storedLog = consensus.storedLog
-    this.revocations = consensus.revocations
-    this.pace = consensus.pace
-    this.catchUp = consensus.catchUp
-    this.followerPace = consensus.followerPace
-    this.diskWatch = consensus.diskWatch
-    this.driver = consensus.driver
-    this.placement = consensus.placement
-    this.witness = consensus.witness
-
-    const read = buildReadGroup(inputs, apply, consensus)
-    this.barrier = read.barrier
-    this.termCheck = read.termCheck
-    this.lag = read.lag
-    this.leadership = read.leadership
-    this.appliedWaits = read.appliedWaits
-
-    const write = buildWriteGroup(inputs, apply, consensus, read)
-    this.committer = write.committer
-    this.space = write.space
-    this.admission = write.admission
-    this.proposer = write.proposer
-    this.noSpace = write.noSpace
-
-    const snapshot = buildSnapshotGroup(inputs, apply, consensus, write, (point) => this.#installed(point))
-    this.peerSnapshots = snapshot.peerSnapshots
-    this.catchUpReport = snapshot.catchUpReport
-    this.#retention = snapshot.retention
-    this.logSnapshots = snapshot.logSnapshots
-    this.clientSnapshots = snapshot.clientSnapshots
+    const apply = (this.apply = buildApplyGroup(inputs, this))
+    const consensus = (this.consensus = buildConsensusGroup(inputs, apply, this, (id) => this.#unreadableIndex(id)))
+    const read = (this.read = buildReadGroup(inputs, apply, consensus))
+    const write = (this.write = buildWriteGroup(inputs, apply, consensus, read))
+    this.snapshot = buildSnapshotGroup(inputs, apply, consensus, write, (point) => this.#installed(point))
     this.#dropEntries()
-
     this.cluster = buildCluster(inputs, consensus, read, write)
     this.watches = buildWatchPump(inputs, apply)
   }
@@ -187,13 +107,13 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   // --- events of consensus
 
   onAppend(entries: readonly LogEntry[], written: Promise<void>): void {
-    this.revocations.onAppend(entries)
-    this.cluster.firstContact.onAppend(this.driver.node.term, entries, written)
+    this.consensus.revocations.onAppend(entries)
+    this.cluster.firstContact.onAppend(this.consensus.driver.node.term, entries, written)
     for (const observer of this.#observers) observer.onAppend?.(entries, written)
   }
 
   onCommitted(entries: readonly raftpb.Entry[]): void {
-    this.applier.enqueue(entries)
+    this.apply.applier.enqueue(entries)
   }
 
   onConfChangeSaved(): void {
@@ -201,57 +121,61 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   }
 
   onReadIndex(context: Uint8Array, index: Index): void {
-    this.lag?.onReadIndex(context, index)
-    this.barrier.onReadIndex(context, index)
-    this.termCheck.onReadIndex(context, index)
+    this.read.lag?.onReadIndex(context, index)
+    this.read.barrier.onReadIndex(context, index)
+    this.read.termCheck.onReadIndex(context, index)
   }
 
   onLeadership(leader: MemberId, term: Term): void {
     const { logger, clock, lessor } = this.#parts
-    const before = this.leadership.leader
-    const { isOther, lost } = this.leadership.change(leader, clock.monotonicMs())
+    const before = this.read.leadership.leader
+    const { isOther, lost } = this.read.leadership.change(leader, clock.monotonicMs())
     if (leader !== NO_MEMBER && leader !== before) {
       logger.info(`raft.node: ${hexId(this.#parts.started.memberId)} elected leader ${hexId(leader)} at term ${term}`)
       this.metrics.leaderChanges.inc()
     }
-    this.placement.onLeadership(leader, term)
-    if (isOther && this.placement.isOn) this.barrier.retry()
-    else if (isOther) this.barrier.onLeaderChanged()
+    this.consensus.placement.onLeadership(leader, term)
+    if (isOther && this.consensus.placement.isOn) this.read.barrier.retry()
+    else if (isOther) this.read.barrier.onLeaderChanged()
     if (lost) {
       lessor.demote()
-      this.termCheck.onLeaderChanged()
+      this.read.termCheck.onLeaderChanged()
     }
     this.metrics.hasLeader.set(leader === NO_MEMBER ? 0 : 1)
-    this.metrics.isLeader.set(this.leadership.isLeader ? 1 : 0)
+    this.metrics.isLeader.set(this.read.leadership.isLeader ? 1 : 0)
     if (leader === NO_MEMBER) return
-    this.lag?.measure()
-    this.proposer.flush()
+    this.read.lag?.measure()
+    this.write.proposer.flush()
     this.cluster.onLeader()
   }
 
   onSnapshotMessage(message: raftpb.Message): void {
-    this.peerSnapshots.send(message)
+    this.snapshot.peerSnapshots.send(message)
   }
 
   /** Replaces the state once the applier is idle. It stays idle: Raft hands out no entry during an installation. */
   async installSnapshot(snapshot: raftpb.Snapshot): Promise<void> {
-    await this.applier.idle()
-    await this.peerSnapshots.install(snapshot)
+    await this.apply.applier.idle()
+    await this.snapshot.peerSnapshots.install(snapshot)
   }
 
   /** Stops applying and committing at once. The state in memory may be wrong, and must not reach the disk. */
   onFatal(error: Error): void {
     if (this.#failed) return
     this.#failed = true
-    this.committer.halt()
-    void this.applier.close()
+    this.write.committer.halt()
+    void this.apply.applier.close()
     this.#parts.onFatal(error)
   }
 
   #dropEntries(): void {
     const isAlone = this.#parts.membership.size <= 1
-    const droppable = this.#retention.takeDue(isAlone, this.driver.node.sentIndex, isAlone ? 0 : this.#longTailBytes())
-    if (droppable !== undefined) this.driver.node.compact(droppable)
+    const droppable = this.snapshot.retention.takeDue(
+      isAlone,
+      this.consensus.driver.node.sentIndex,
+      isAlone ? 0 : this.#longTailBytes(),
+    )
+    if (droppable !== undefined) this.consensus.driver.node.compact(droppable)
   }
 
   /**
@@ -261,9 +185,10 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
    */
   #longTailBytes(): number {
     const { memory } = this.#options
-    if (this.space === undefined) return 0
+    if (this.write.space === undefined) return 0
     this.#hasLongTail =
-      !this.space.canKeep(memory.logBytes) || (this.#hasLongTail && !this.storedLog.reaches(this.#retention.after))
+      !this.write.space.canKeep(memory.logBytes) ||
+      (this.#hasLongTail && !this.consensus.storedLog.reaches(this.snapshot.retention.after))
     return this.#hasLongTail ? Math.min(memory.logBytes, memory.allowedLogBytes?.() ?? Infinity) : 0
   }
 
@@ -273,7 +198,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
    * request until it has caught up, and would need one snapshot after the other.
    */
   #unreadableIndex(id: MemberId): Index {
-    const { legacyIndex } = this.#retention
+    const { legacyIndex } = this.snapshot.retention
     const { network } = this.#parts
     if (legacyIndex === NO_INDEX || !network.isEtcd(id)) return NO_INDEX
     const version = network.etcdVersionOf?.(id)
@@ -282,20 +207,20 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
 
   #installed({ index }: AppliedPoint): void {
     this.watches.restored()
-    this.clientSnapshots.forget()
-    this.logSnapshots.noteInstalled(index)
+    this.snapshot.clientSnapshots.forget()
+    this.snapshot.logSnapshots.noteInstalled(index)
     this.cluster.onInstalled()
-    this.#retention.restart(index)
+    this.snapshot.retention.restart(index)
     updatePeerConnections(this.#parts)
-    this.barrier.onApplied(index)
-    this.appliedWaits.onApplied(index)
-    this.proposer.onInstalled()
+    this.read.barrier.onApplied(index)
+    this.read.appliedWaits.onApplied(index)
+    this.write.proposer.onInstalled()
   }
 
   // --- events of the applier
 
   waitForStore(): Promise<void> | undefined {
-    return this.committer.relief()
+    return this.write.committer.relief()
   }
 
   onBatch(entries: readonly raftpb.Entry[]): void {
@@ -303,46 +228,46 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   }
 
   onEntryApplied(): void {
-    this.committer.onEntryApplied()
-    this.appliedWaits.onApplied(this.machine.appliedIndex)
+    this.write.committer.onEntryApplied()
+    this.read.appliedWaits.onApplied(this.apply.machine.appliedIndex)
   }
 
   onApplied(entries: readonly raftpb.Entry[]): void {
-    const index = this.machine.appliedIndex
-    const { node } = this.driver
+    const index = this.apply.machine.appliedIndex
+    const { node } = this.consensus.driver
     node.onApplied(index)
     this.cluster.onAdvanced()
-    this.barrier.onApplied(index)
-    this.committer.noteApplied(entries.length)
+    this.read.barrier.onApplied(index)
+    this.write.committer.noteApplied(entries.length)
     let bytes = 0
     for (const entry of entries) bytes += entry.data.length
-    this.logSnapshots.noteApplied(index, bytes)
-    this.#retention.note(entries)
+    this.snapshot.logSnapshots.noteApplied(index, bytes)
+    this.snapshot.retention.note(entries)
     // The indexes differ if Raft has accepted a snapshot meanwhile. That has already replaced its log in memory.
     if (node.applied === index) this.#dropEntries()
-    this.catchUp.tick()
-    this.space?.tick()
-    this.proposer.onApplied()
-    this.driver.pump()
+    this.consensus.catchUp.tick()
+    this.write.space?.tick()
+    this.write.proposer.onApplied()
+    this.consensus.driver.pump()
   }
 
   onFailure(error: unknown): void {
-    this.driver.fail(error)
+    this.consensus.driver.fail(error)
   }
 
   // --- events of the state machine
 
   onResult(id: bigint, outcome: ApplyOutcome): void {
-    for (const observer of this.#observers) observer.onResult(this.machine.appliedIndex, outcome)
-    if (!this.noSpace.mustWait(outcome)) return this.proposer.resolve(id, outcome)
-    this.proposer.noteApplied(id)
-    void this.noSpace.raise().then(() => this.proposer.resolve(id, outcome))
+    for (const observer of this.#observers) observer.onResult(this.apply.machine.appliedIndex, outcome)
+    if (!this.write.noSpace.mustWait(outcome)) return this.write.proposer.resolve(id, outcome)
+    this.write.proposer.noteApplied(id)
+    void this.write.noSpace.raise().then(() => this.write.proposer.resolve(id, outcome))
   }
 
   onConfigChange(change: raftpb.ConfChange, decision: ConfigDecision): string {
     // A rejected change has no effect; consensus learns from `onApplied` that it is over.
     if (decision.kind === 'accepted') {
-      this.driver.node.applyConfChange(change, this.machine.appliedIndex)
+      this.consensus.driver.node.applyConfChange(change, this.apply.machine.appliedIndex)
       updatePeerConnections(this.#parts)
     }
     this.cluster.onDecided(change, decision)
@@ -350,15 +275,15 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   }
 
   onTermStart(term: Term): void {
-    if (this.leadership.isLeader && term === this.driver.node.term) {
+    if (this.read.leadership.isLeader && term === this.consensus.driver.node.term) {
       const extendMs = this.#options.electionTicks * this.#options.heartbeatMs
-      this.#parts.lessor.promote(this.leaseClock.nowMs(), extendMs)
+      this.#parts.lessor.promote(this.apply.leaseClock.nowMs(), extendMs)
       this.#continuePromotion()
       this.cluster.onLeading()
     }
     // The leader can answer reads from now on. Earlier read requests and proposals may have been lost: repeat them.
-    this.barrier.retry()
-    this.proposer.onTermStart(term)
+    this.read.barrier.retry()
+    this.write.proposer.onTermStart(term)
     this.cluster.onTermStart(term)
   }
 

@@ -92,7 +92,10 @@ export class Member implements MemberApi {
       shortenLog: () => this.#lifecycle.shortenLog(),
     })
     this.#lifecycle = new Lifecycle(parts, options, this.#loop)
-    const { machine, leadership, proposer, barrier, cluster, ids, appliedWaits, committer, leaseClock } = this.#loop
+    const { machine, leaseClock } = this.#loop.apply
+    const { leadership, barrier, appliedWaits } = this.#loop.read
+    const { proposer, committer } = this.#loop.write
+    const { cluster, ids } = this.#loop
     const { permissions } = machine
     this.auth = new AuthCalls({
       authStore,
@@ -117,9 +120,9 @@ export class Member implements MemberApi {
       barrier,
       backlogBytes: options.memory.proposalBytes,
       delayed: this.#loop.metrics.delayedLeaseCalls,
-      revocations: this.#loop.revocations,
-      termCheck: this.#loop.termCheck,
-      driver: this.#loop.driver,
+      revocations: this.#loop.consensus.revocations,
+      termCheck: this.#loop.read.termCheck,
+      driver: this.#loop.consensus.driver,
       member: this,
       leaderCalls: cluster.leaderCalls,
     })
@@ -159,29 +162,29 @@ export class Member implements MemberApi {
   }
 
   get leader(): MemberId {
-    return this.#loop.leadership.leader
+    return this.#loop.read.leadership.leader
   }
 
   get isLeader(): boolean {
-    return this.#loop.leadership.isLeader
+    return this.#loop.read.leadership.isLeader
   }
 
   get lacksLeader(): boolean {
-    return this.leader === NO_MEMBER && !this.#loop.placement.isElecting
+    return this.leader === NO_MEMBER && !this.#loop.consensus.placement.isElecting
   }
 
   get isolation(): MemberApi['isolation'] {
-    const { placement, diskWatch } = this.#loop
+    const { placement, diskWatch } = this.#loop.consensus
     return placement.isIsolated ? 'links' : diskWatch.isBehind ? 'disk' : undefined
   }
 
   /** Undefined without a witness. */
   get witness(): WitnessView | undefined {
-    return this.#loop.witness?.view
+    return this.#loop.consensus.witness?.view
   }
 
   get diskStall(): string | undefined {
-    return this.#loop.diskWatch.stall
+    return this.#loop.consensus.diskWatch.stall
   }
 
   get isLearner(): boolean {
@@ -189,12 +192,12 @@ export class Member implements MemberApi {
   }
 
   get isReadReplica(): boolean {
-    return this.#loop.lag !== undefined && this.isLearner
+    return this.#loop.read.lag !== undefined && this.isLearner
   }
 
   /** Upper bound of the age of a read replica's state; 0 on other members. */
   get lagMs(): number {
-    return this.isReadReplica ? this.#loop.lag!.ms : 0
+    return this.isReadReplica ? this.#loop.read.lag!.ms : 0
   }
 
   get lagRefusal(): Status | undefined {
@@ -214,39 +217,39 @@ export class Member implements MemberApi {
   }
 
   get applied(): AppliedPoint {
-    return this.#loop.machine.applied
+    return this.#loop.apply.machine.applied
   }
 
   get committedIndex(): Index {
-    return this.#loop.driver.node.committed
+    return this.#loop.consensus.driver.node.committed
   }
 
   get term(): Term {
-    return this.#loop.driver.node.term
+    return this.#loop.consensus.driver.node.term
   }
 
   /** Replication progress of the other members; empty unless this member leads. */
   get peerProgress(): readonly PeerStatus[] {
-    return this.#loop.driver.node.status().progress.filter(({ id }) => id !== this.id)
+    return this.#loop.consensus.driver.node.status().progress.filter(({ id }) => id !== this.id)
   }
 
   get pendingProposals(): number {
-    return this.#loop.proposer.pending
+    return this.#loop.write.proposer.pending
   }
 
   /** Bytes of pending proposals and lease renewals, and of forwarded proposals that wait for this leader's disk. */
   get proposalBytes(): number {
-    return this.#loop.proposer.pendingBytes + this.#loop.pace.heldBytes + this.leases.backlog.bytes
+    return this.#loop.write.proposer.pendingBytes + this.#loop.consensus.pace.heldBytes + this.leases.backlog.bytes
   }
 
   /** Memory of the waiting writes that did not fit into `memory.proposalBytes`. */
   get overflowBytes(): number {
-    return this.#loop.proposer.overflowBytes
+    return this.#loop.write.proposer.overflowBytes
   }
 
   /** Size of the log entries in memory. */
   get logBytes(): number {
-    return this.#loop.driver.node.logBytes + this.#loop.followerPace.heldBytes
+    return this.#loop.consensus.driver.node.logBytes + this.#loop.consensus.followerPace.heldBytes
   }
 
   /** Memory that large reads hold, and the number of those that wait for it. */
@@ -256,7 +259,7 @@ export class Member implements MemberApi {
 
   /** Memory of the snapshots that clients are saving. */
   get clientSnapshotBytes(): number {
-    return this.#loop.clientSnapshots.heldBytes
+    return this.#loop.snapshot.clientSnapshots.heldBytes
   }
 
   /** Monotonic start time of the read whose result is being passed to its waiter. */
@@ -277,7 +280,7 @@ export class Member implements MemberApi {
   propose(request: etcdserverpb.InternalRaftRequest, caller: Caller, waiter: ProposalWaiter): void {
     const refusal = this.#parts.authStore.enabled ? this.#authorize(request, caller) : undefined
     if (refusal !== undefined) return waiter.onFailed(refusal)
-    const verdict = this.#loop.admission.check(request, caller)
+    const verdict = this.#loop.write.admission.check(request, caller)
     if (verdict === undefined) this.#submit(request, caller, waiter)
     else if (isUnfinishedCheck(verdict)) this.#submitAfter(verdict, request, caller, waiter)
     else waiter.onFailed(verdict)
@@ -307,7 +310,7 @@ export class Member implements MemberApi {
 
   /** Checks the caller's permission for a write. It runs in steps, since the write may name a lease with many keys. */
   *denialSteps(request: etcdserverpb.InternalRaftRequest, caller: Caller): Steps<Status | undefined> {
-    const verdict = this.#loop.machine.permissions.beginCheck(caller, raftRequestBody(request)!)
+    const verdict = this.#loop.apply.machine.permissions.beginCheck(caller, raftRequestBody(request)!)
     return isKeyCheckPending(verdict) ? yield* verdict : verdict
   }
 
@@ -319,7 +322,7 @@ export class Member implements MemberApi {
     // Earlier releases check a named user again when they apply the entry. They would diverge from the other members if
     // the user had lost the permission meanwhile.
     const isAuthorized = request.compaction !== undefined || request.alarm !== undefined
-    this.#loop.proposer.submit(request, isAuthorized ? MEMBER : caller, waiter)
+    this.#loop.write.proposer.submit(request, isAuthorized ? MEMBER : caller, waiter)
   }
 
   /** Reports whether older members could apply this transaction differently because of its ranges (txn-ranges.ts). */
@@ -335,7 +338,7 @@ export class Member implements MemberApi {
   #authorize(request: etcdserverpb.InternalRaftRequest, caller: Caller): Status | undefined {
     const body = raftRequestBody(request)
     if (body !== undefined && requestKindOf(body).authorizedBy === 'receiver')
-      return this.#loop.machine.permissions.checkNeed(caller, body)
+      return this.#loop.apply.machine.permissions.checkNeed(caller, body)
     return caller.kind === 'unknown' ? errors.invalidAuthToken : undefined
   }
 
@@ -346,17 +349,17 @@ export class Member implements MemberApi {
   async hasCaughtUp(ageMs: number): Promise<boolean> {
     const { clock } = this.#parts
     const endMs = clock.monotonicMs() + ageMs
-    const failure = await this.#loop.barrier.passed()
+    const failure = await this.#loop.read.barrier.passed()
     return failure === undefined && clock.monotonicMs() <= endMs && this.diskStall === undefined
   }
 
   readBarrier(waiter: ReadWaiter): void {
-    this.#loop.barrier.wait(waiter)
+    this.#loop.read.barrier.wait(waiter)
   }
 
   tryCatchUp(waiter: Pick<ReadWaiter, 'onReady'>): void {
     if (this.leader === NO_MEMBER) waiter.onReady()
-    else this.#loop.barrier.wait(new BriefWait(this.#parts.clock, waiter).open())
+    else this.#loop.read.barrier.wait(new BriefWait(this.#parts.clock, waiter).open())
   }
 
   range(
@@ -377,20 +380,20 @@ export class Member implements MemberApi {
   }
 
   check(request: object, caller: Caller): Status | undefined {
-    return this.#loop.machine.permissions.check(caller, request)
+    return this.#loop.apply.machine.permissions.check(caller, request)
   }
 
   openWatch(sink: WatchSink, caller: Caller): WatchRequests {
-    return new AuthorizedWatchStream(this.#loop.machine.permissions, caller, this.watches.openStream(sink))
+    return new AuthorizedWatchStream(this.#loop.apply.machine.permissions, caller, this.watches.openStream(sink))
   }
 
   hasRoomFor(request: etcdserverpb.InternalRaftRequest): boolean {
-    return this.#loop.machine.fitsQuota(quotaCostOf(request))
+    return this.#loop.apply.machine.fitsQuota(quotaCostOf(request))
   }
 
   raiseNoSpace(done: () => void): void {
-    this.#loop.admission.count('quota')
-    void this.#loop.noSpace.raiseOwn().then(done)
+    this.#loop.write.admission.count('quota')
+    void this.#loop.write.noSpace.raiseOwn().then(done)
   }
 
   header(revision = this.#parts.store.revision): etcdserverpb.ResponseHeader {
@@ -401,7 +404,7 @@ export class Member implements MemberApi {
     header.clusterId = this.clusterId
     header.memberId = this.id
     header.revision = revision
-    header.raftTerm = this.#loop.machine.appliedTerm
+    header.raftTerm = this.#loop.apply.machine.appliedTerm
     return header
   }
 
@@ -416,7 +419,7 @@ export class Member implements MemberApi {
       dbSizeBytes: store.allocatedBytes,
       dbSizeInUseBytes: store.inUseBytes,
       committedIndex: this.committedIndex,
-      appliedIndex: this.#loop.machine.appliedIndex,
+      appliedIndex: this.#loop.apply.machine.appliedIndex,
       term: this.term,
       storageVersion: storage?.storageVersion ?? membership.clusterVersion ?? '',
       quotaBytes: this.#options.quotaConfiguredBytes,
@@ -438,17 +441,17 @@ export class Member implements MemberApi {
   }
 
   snapshot(signal: AbortSignal): AsyncIterable<ClientSnapshotBlob> {
-    return this.#loop.clientSnapshots.read(signal)
+    return this.#loop.snapshot.clientSnapshots.read(signal)
   }
 
   /** Makes everything applied so far durable in the backend. */
   commitBackend(): Promise<void> {
-    return this.#loop.committer.commit()
+    return this.#loop.write.committer.commit()
   }
 
   /** Takes a snapshot of the log, so that the next start reads only later entries. */
   snapshotLog(): Promise<void> {
-    return this.#loop.logSnapshots.take()
+    return this.#loop.snapshot.logSnapshots.take()
   }
 
   /**
@@ -464,12 +467,12 @@ export class Member implements MemberApi {
    * @throws CommitFailed
    */
   capture(): Promise<CapturedState> {
-    return this.#loop.committer.capture()
+    return this.#loop.write.committer.capture()
   }
 
   /** Asks for a backend commit soon, because background work such as a compaction has changes to save. */
   noteRows(): void {
-    this.#loop.committer.noteRows()
+    this.#loop.write.committer.noteRows()
   }
 
   // --- peer messages
@@ -477,7 +480,7 @@ export class Member implements MemberApi {
   /** Handles Raft messages from other members, in order. The caller must not change them afterwards. */
   receive(messages: readonly raftpb.Message[]): void {
     // Messages are accepted even while the member closes, since a leadership transfer may need them.
-    this.#loop.driver.step(messages)
+    this.#loop.consensus.driver.step(messages)
   }
 
   /** Called when other members report that this one was removed from the cluster. */
@@ -487,21 +490,21 @@ export class Member implements MemberApi {
 
   /** Called when a message to member `id` was lost. */
   onUnreachable(id: MemberId): void {
-    this.#loop.driver.reportUnreachable(id)
+    this.#loop.consensus.driver.reportUnreachable(id)
   }
 
   /** Called when the process of member `id` seems to have ended. */
   onGone(id: MemberId): void {
-    this.#loop.driver.reportGone(id)
+    this.#loop.consensus.driver.reportGone(id)
   }
 
   onProbe(from: MemberId, probe: LinkProbe): void {
-    this.#loop.placement.onProbe(from, probe)
+    this.#loop.consensus.placement.onProbe(from, probe)
   }
 
   /** Prepares the store for a snapshot that is about to arrive. */
   beginSnapshot(message: raftpb.Message, sizeBytes?: number): Promise<IncomingSnapshotWriter | undefined> {
-    return this.isClosing ? Promise.resolve(undefined) : this.#loop.peerSnapshots.begin(message, sizeBytes)
+    return this.isClosing ? Promise.resolve(undefined) : this.#loop.snapshot.peerSnapshots.begin(message, sizeBytes)
   }
 
   // --- lifecycle; see `Lifecycle`

@@ -108,7 +108,7 @@ const PAST_FAULTS = {
       'onLeadership',
       (original) =>
         function (this: MemberLoop, leader, term) {
-          this.termCheck.wait = (waiter) => waiter.onReady()
+          this.read.termCheck.wait = (waiter) => waiter.onReady()
           original.call(this, leader, term)
         },
     ),
@@ -320,7 +320,7 @@ const PLANTED = {
       'onLeadership',
       (original) =>
         function (this: MemberLoop, leader, term) {
-          this.barrier.onLeaderChanged()
+          this.read.barrier.onLeaderChanged()
           original.call(this, leader, term)
         },
     ),
