@@ -10,11 +10,14 @@ import { HandClock } from '#support/env.js'
 import { MemoryBackend } from '#support/core/mvcc.js'
 import { matches, rejects, throws } from '#support/match.js'
 import { DiskStore, type DiskStoreOptions } from '#src/storage/values/disk-store.js'
-import { BYTES_PER_IO_CALL, ValueFile } from '#src/storage/values/value-file.js'
+import { THRESHOLDS } from '#src/storage/thresholds.js'
+import { ValueFile } from '#src/storage/values/value-file.js'
 import { VERSION_KEY } from '#src/storage/values/value-log.js'
 import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
+import { thresholdsDrawnIn } from './thresholds.js'
 
 const SEEDS = 24
+const BYTES_PER_IO_CALL = THRESHOLDS.ioCallBytes
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
 const DIRECTORY = '/store'
@@ -145,7 +148,9 @@ const mustBeDisk = (error: unknown): void => {
 
 t.test('keeps every completed batch, and the interrupted one whole or not at all', async (t) => {
   const outcomes = { kept: 0, lost: 0 }
+  const drawThresholds = thresholdsDrawnIn(t)
   for (const seed of seedsToRun(SEEDS)) {
+    drawThresholds(seed)
     const machine = new Machine(seed)
     const { fs, random, model } = machine
     let interrupted: BackendRow[] | undefined

@@ -14,7 +14,10 @@ import {
   type LogSnapshot,
 } from '#src/env/index.js'
 import { createWal, hasWal, openWal, type Wal, type WalOptions } from '#src/storage/index.js'
+import { Cipher } from '#src/storage/encryption/cipher.js'
+import { testKey } from '#support/storage/encryption.js'
 import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
+import { thresholdsDrawnIn } from './thresholds.js'
 
 t.setTimeout(0)
 
@@ -314,15 +317,36 @@ const live = async (
   return problem
 }
 
+const changed = (fs: FileSystem, changes: Partial<FileSystem>): FileSystem => ({
+  makeDirectory: (path) => fs.makeDirectory(path),
+  list: (path) => fs.list(path),
+  exists: (path) => fs.exists(path),
+  touchNow: (path) => fs.touchNow(path),
+  readFile: (path) => fs.readFile(path),
+  readOperatorFile: (path, bytesMax) => fs.readOperatorFile(path, bytesMax),
+  open: (path, how) => fs.open(path, how),
+  rename: (from, to) => fs.rename(from, to),
+  remove: (path) => fs.remove(path),
+  removeTree: (path) => fs.removeTree(path),
+  copy: (from, to) => fs.copy(from, to),
+  syncDirectory: (path) => fs.syncDirectory(path),
+  lock: (path) => fs.lock(path),
+  ...changes,
+})
+
+const ENCRYPTED = { disk: (fs: FileSystem) => changed(fs, { sealer: new Cipher([testKey('a')]) }) }
+
 t.test('after a crash at any operation the log has every acknowledged entry and no others', async (t) => {
   const fixed = 320
   const problems: string[] = []
+  const drawThresholds = thresholdsDrawnIn(t)
   let installs = 0
   for (const seed of seedsToRun(fixed)) {
+    drawThresholds(seed)
     let problem: string | undefined
     const expected = new Expectation()
     try {
-      problem = await live(seed, expected)
+      problem = await live(seed, expected, seed % 4 === 0 ? ENCRYPTED : {})
     } catch (error) {
       problem = error instanceof Error ? error.stack : String(error)
     }
@@ -384,23 +408,6 @@ const MISTAKES: Readonly<Record<string, Parameters<typeof live>[2]>> = {
   },
 }
 
-const changed = (fs: FileSystem, changes: Partial<FileSystem>): FileSystem => ({
-  makeDirectory: (path) => fs.makeDirectory(path),
-  list: (path) => fs.list(path),
-  exists: (path) => fs.exists(path),
-  touchNow: (path) => fs.touchNow(path),
-  readFile: (path) => fs.readFile(path),
-  readOperatorFile: (path, bytesMax) => fs.readOperatorFile(path, bytesMax),
-  open: (path, how) => fs.open(path, how),
-  rename: (from, to) => fs.rename(from, to),
-  remove: (path) => fs.remove(path),
-  removeTree: (path) => fs.removeTree(path),
-  copy: (from, to) => fs.copy(from, to),
-  syncDirectory: (path) => fs.syncDirectory(path),
-  lock: (path) => fs.lock(path),
-  ...changes,
-})
-
 t.test('finds planted bugs around a snapshot', async (t) => {
   for (const [name, plants] of Object.entries(MISTAKES)) {
     let found: string | undefined
@@ -421,8 +428,10 @@ t.test('finds planted bugs around a snapshot', async (t) => {
 t.test(
   'after a failed write or sync all waiting and later calls fail, and earlier acknowledged entries stay',
   async (t) => {
+    const drawThresholds = thresholdsDrawnIn(t)
     let failed = 0
     for (let seed = 1; seed <= 400; seed++) {
+      drawThresholds(seed)
       const random = seededRandom(seed)
       const fs = new SimFileSystem({ random })
       const expected = new Expectation()

@@ -6,12 +6,12 @@
 // recent part. On a saturated disk the parts would then grow without end.
 
 import type { Clock, FileHandle } from '../../env/index.js'
+import { THRESHOLDS } from '../thresholds.js'
 
 /** Target duration of one sync, from which the size of the next part follows. A fast disk syncs a whole batch in it. */
 const PART_MS = 30
 /** A part may always take this multiple of the shortest sync. With slow flushes, smaller parts only cost throughput. */
 const SHORTEST_FACTOR = 3
-const PART_BYTES_MIN = 768 * 1024
 const PARTS_MAX = 40
 /**
  * Interval between probes, as a multiple of the shortest sync, and its bounds. Slow probes cost more, so they are
@@ -43,7 +43,7 @@ export class IncrementalSyncer {
   }
 
   isDue(unsyncedBytes: number, batchBytes: number): boolean {
-    return unsyncedBytes >= Math.max(this.#partBytes, PART_BYTES_MIN, batchBytes / PARTS_MAX)
+    return unsyncedBytes >= Math.max(this.#partBytes, THRESHOLDS.syncPartBytesMin, batchBytes / PARTS_MAX)
   }
 
   async sync(file: FileHandle, unsyncedBytes: number): Promise<void> {
@@ -53,7 +53,7 @@ export class IncrementalSyncer {
 
   /** Measures the sync of one byte at `offset`, if a probe is due. The caller's next write overwrites that byte. */
   async maybeProbe(file: FileHandle, offset: number, batchBytes: number): Promise<void> {
-    if (batchBytes <= PART_BYTES_MIN || this.#lastMs <= PART_MS / SHORTEST_FACTOR) return
+    if (batchBytes <= THRESHOLDS.syncPartBytesMin || this.#lastMs <= PART_MS / SHORTEST_FACTOR) return
     const checkMs = Math.min(Math.max(CHECK_FACTOR * this.#shortestMs, CHECK_MS_MIN), CHECK_MS_MAX)
     if (this.#clock.monotonicMs() - this.#checkedMs < checkMs) return
     let leastMs = Infinity

@@ -4,7 +4,8 @@ import sortedBtree from 'sorted-btree'
 import { type Key, keyOf } from '../../base/index.js'
 import type { BackendSlice, BufferAllocator } from '../../env/index.js'
 import type { Row } from './file-format.js'
-import { BYTES_PER_IO_CALL, type ValueFile } from './value-file.js'
+import type { ValueFile } from './value-file.js'
+import { THRESHOLDS } from '../thresholds.js'
 
 const BTree = sortedBtree.default
 type Tree = InstanceType<typeof BTree<Key, number>>
@@ -14,16 +15,11 @@ const RECORDS_MAX = 2 ** 22
 const NODE_KEYS = 64
 /** Sorts after every key. */
 const END = '\u0100' as Key
-/** Rows that a view looks up at once, and hint bytes in a slice: about a millisecond of work each. */
-const STEP_ROWS = 1024
-const HINT_SLICE_BYTES = 128 * 1024
 /**
- * Number of groups of rows, each of about `BYTES_PER_IO_CALL`, that a scan reads concurrently. Few, as the WAL needs
+ * Number of groups of rows, each of about `ioCallBytes`, that a scan reads concurrently. Few, as the WAL needs
  * the same four threads.
  */
 const PIECES_MAX = 2
-/** Most read calls for one group of rows (see `#pieces`). */
-const RUNS_MAX = 8
 
 export interface Locator {
   readonly file: ValueFile
@@ -69,7 +65,7 @@ export class Locators {
   /** Yields the locators of `[lo, hi)` in key order, some at a time. */
   *between(lo: Key, hi: Key): Generator<Locator[]> {
     for (let from = lo; from < hi;) {
-      const pairs = this.#tree.getRange(from, hi, false, STEP_ROWS)
+      const pairs = this.#tree.getRange(from, hi, false, THRESHOLDS.viewStepRows)
       if (pairs.length === 0) return
       yield pairs.map((pair) => this.#decode(pair[1]))
       from = `${pairs.at(-1)![0]}\0` as Key
@@ -151,7 +147,7 @@ export class ValueView {
         if ((index.leftBytes -= file.bytesOf(record)) === 0) indexes.delete(file)
         const hint = index.hintAt(record)
         slice.push(hint)
-        if ((bytes += hint.length) < HINT_SLICE_BYTES) continue
+        if ((bytes += hint.length) < THRESHOLDS.hintSliceBytes) continue
         yield slice
         slice = []
         bytes = 0
@@ -170,7 +166,7 @@ export class ValueView {
   }
 
   /**
-   * Yields the runs that hold the next rows, about `BYTES_PER_IO_CALL` at a time. After a compaction, neighbouring rows
+   * Yields the runs that hold the next rows, about `ioCallBytes` at a time. After a compaction, neighbouring rows
    * alternate between an old file and a new one, and each of the two still needs only one read.
    */
   *#pieces(steps: Iterable<readonly Locator[]>): Generator<Run[], void> {
@@ -181,7 +177,7 @@ export class ValueView {
         let run = runs.findLast((each) => each.file === file)
         if (run !== undefined && !file.continues(run.records, record)) run = undefined
         bytes += file.offsetOf(record + 1) - file.offsetOf(run === undefined ? record : run.records.at(-1)! + 1)
-        if (rows > 0 && (bytes > BYTES_PER_IO_CALL || (run === undefined && runs.length === RUNS_MAX))) {
+        if (rows > 0 && (bytes > THRESHOLDS.ioCallBytes || (run === undefined && runs.length === THRESHOLDS.runsMax))) {
           yield runs
           ;[runs, run, rows, bytes] = [[], undefined, 0, file.bytesOf(record)]
         }

@@ -19,8 +19,9 @@ import {
 import { detectStoreFormat, readFormat1 } from './format-1.js'
 import { type SalvagedRecordOrGap, salvageRecords } from './salvage-file.js'
 import { SealedRows, sealedHintOf } from './sealed-rows.js'
-import { BYTES_PER_IO_CALL, fileNumberOf } from './value-file.js'
+import { fileNumberOf } from './value-file.js'
 import { FILE_ROW_PREFIX, VERSION_KEY } from './value-log.js'
+import { THRESHOLDS } from '../thresholds.js'
 
 /** Size of a disk block. A read that fails is retried block by block, to save the readable ones. */
 const BLOCK_BYTES = 4096
@@ -280,6 +281,6 @@ async function readAll(file: FileHandle | undefined, sizeBytes: number | undefin
       }
     }
   }
-  if (file !== undefined) await fill(0, bytes.length, BYTES_PER_IO_CALL)
+  if (file !== undefined) await fill(0, bytes.length, THRESHOLDS.ioCallBytes)
   return bytes
 }

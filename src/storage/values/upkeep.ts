@@ -13,12 +13,10 @@ import { EMPTY_BYTES, SerialQueue, poison } from '../../base/index.js'
 import type { Clock, Logger, Timer } from '../../env/index.js'
 import type { UpkeepSpaceMeter, UpkeepSpace } from './disk-room.js'
 import type { KeyRenewal } from './renewal.js'
-import { BYTES_PER_IO_CALL, type ValueFile } from './value-file.js'
+import type { ValueFile } from './value-file.js'
 import type { MovedRow, ValueLog } from './value-log.js'
+import { THRESHOLDS } from '../thresholds.js'
 
-/** Bounds of the bytes that one batch moves. Within them, it moves twice what writers added since the last move. */
-const MOVE_BYTES_MIN = 2 * BYTES_PER_IO_CALL
-const MOVE_BYTES_MAX = 32 * BYTES_PER_IO_CALL
 /** Number of concurrent reads of a move, and of concurrent removals of files. */
 const PARALLEL = 2
 /**
@@ -264,7 +262,8 @@ export class ValueFileUpkeep {
   /** Moves the last live records of a file in one batch. */
   async #moveTail(file: ValueFile, stepBytes: number): Promise<void> {
     const { writtenBytes } = this.#log
-    const bytesMax = Math.min(MOVE_BYTES_MAX, Math.max(MOVE_BYTES_MIN, 2 * (writtenBytes - this.#writtenBytes)))
+    const { moveBytesMin, moveBytesMax } = THRESHOLDS
+    const bytesMax = Math.min(moveBytesMax, Math.max(moveBytesMin, 2 * (writtenBytes - this.#writtenBytes)))
     this.#writtenBytes = writtenBytes
     const pieces = [...file.livePieces(file.tailWithin(stepBytes))]
     const groups: number[][][] = []

@@ -33,11 +33,7 @@ import {
   checksumSeedAt,
 } from './file-format.js'
 import type { IncrementalSyncer } from './incremental-syncer.js'
-
-/** Bytes that are read, written or freed in one call: less than a millisecond of work. */
-export const BYTES_PER_IO_CALL = 1024 * 1024
-/** Dead bytes between two records up to which one read covers both. */
-const GAP_BYTES_MAX = 128 * 1024
+import { THRESHOLDS } from '../thresholds.js'
 
 export interface ValueFileParts {
   readonly fs: FileSystem
@@ -222,7 +218,11 @@ export class ValueFile {
   continues(records: readonly number[], next: number): boolean {
     const offsets = this.#offsets
     const gapBytes = offsets[next]! - offsets[records.at(-1)! + 1]!
-    return gapBytes >= 0 && gapBytes <= GAP_BYTES_MAX && offsets[next + 1]! - offsets[records[0]!]! <= BYTES_PER_IO_CALL
+    return (
+      gapBytes >= 0 &&
+      gapBytes <= THRESHOLDS.gapBytesMax &&
+      offsets[next + 1]! - offsets[records[0]!]! <= THRESHOLDS.ioCallBytes
+    )
   }
 
   /** Returns the bytes from the first of ascending records to the end of the last. */
@@ -322,7 +322,7 @@ export class ValueFile {
       await values.write(piece.subarray(0, end), offset)
       if (large !== undefined) await values.write(large, offset + end)
       offset += end + (large?.length ?? 0)
-      if (entryBytes < BYTES_PER_IO_CALL && i < rows.length) continue
+      if (entryBytes < THRESHOLDS.ioCallBytes && i < rows.length) continue
       const joined = entries.subarray(0, entryBytes)
       await index.write(joined, indexBytes)
       indexBytes += entryBytes
@@ -354,7 +354,7 @@ export class ValueFile {
   /** Closes and deletes the file, which no stored row may describe any more. Can be repeated. */
   async remove(): Promise<void> {
     await this.close()
-    for (const ending of ['val', 'idx'] as const) await this.#shorten(ending, BYTES_PER_IO_CALL, 0)
+    for (const ending of ['val', 'idx'] as const) await this.#shorten(ending, THRESHOLDS.ioCallBytes, 0)
     // Sync, because the file system reuses the freed blocks only once the removal is durable.
     await this.#parts.fs.syncDirectory(this.#parts.directory)
   }
@@ -413,7 +413,7 @@ export class ValueFile {
       if (links === 0) await fs.remove(path)
       if ((await file.linkCount()) > links) return false
       for (let left = await file.sizeBytes(); left > sizeBytes;) {
-        await file.truncate((left = Math.max(sizeBytes, left - BYTES_PER_IO_CALL)))
+        await file.truncate((left = Math.max(sizeBytes, left - THRESHOLDS.ioCallBytes)))
       }
       if (links > 0) await file.syncData()
       return true
@@ -436,7 +436,7 @@ export class ValueFile {
       await values.truncate(this.#extent.valueBytes)
       await index.truncate(this.#extent.indexBytes)
       this.hasRemains = false
-      return { values, index, piece: Buffer.allocUnsafeSlow(BYTES_PER_IO_CALL) }
+      return { values, index, piece: Buffer.allocUnsafeSlow(THRESHOLDS.ioCallBytes) }
     } catch (error) {
       await Promise.all([values.close(), index?.close()])
       throw error
@@ -490,7 +490,7 @@ export class ValueFile {
     const hold = async (start: number, end: number): Promise<void> => {
       if (end <= blockStart + block.length) return
       if (end <= sizeBytes)
-        block = await this.#readBytes((blockStart = start), Math.max(end - start, BYTES_PER_IO_CALL))
+        block = await this.#readBytes((blockStart = start), Math.max(end - start, THRESHOLDS.ioCallBytes))
       if (end > blockStart + block.length) throw this.#corruption(`corrupt record at offset ${start}`)
     }
     for (let start = 0; start < sizeBytes;) {

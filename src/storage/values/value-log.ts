@@ -18,19 +18,14 @@ import { type Backend, type BackendRow, type Bucket, type NeededFile } from '../
 import { bufferOf, type Row } from './file-format.js'
 import { Locators } from './locators.js'
 import { fileNumberOf, ValueFile, type ValueFileParts } from './value-file.js'
+import { THRESHOLDS } from '../thresholds.js'
 
 export const FORMAT_VERSION = 2
 export const VERSION_KEY = new Uint8Array(26).fill(0xff)
 export const FILE_ROW_PREFIX = Uint8Array.of(0xfe)
 
-/**
- * A file is full at this many records. Its catalogue row has a bit per record and is written often, so must stay small.
- */
-const FILE_RECORDS = 8192
 /** Files whose indexes a start reads at the same time. */
 const LOADS_MAX = 4
-/** A file is full when its index has this size. This bounds the memory of a start, which reads each index whole. */
-const INDEX_BYTES = 4 * 1024 * 1024
 /** Bytes of the catalogue's rows that `renew` reads between two batches of the writers. */
 const RENEW_SLICE_BYTES = 16 * 1024
 
@@ -249,7 +244,11 @@ export class ValueLog {
   }
 
   #isFull(file: ValueFile): boolean {
-    return file.sizeBytes >= this.#fileBytes || file.indexBytes >= INDEX_BYTES || file.count >= FILE_RECORDS
+    return (
+      file.sizeBytes >= this.#fileBytes ||
+      file.indexBytes >= THRESHOLDS.fileIndexBytes ||
+      file.count >= THRESHOLDS.fileRecords
+    )
   }
 
   async #append(rows: readonly Row[]): Promise<Staged | undefined> {

@@ -16,10 +16,8 @@ import { decodeEntry } from '../format/messages.js'
 import type { SegmentName } from '../format/segment-name.js'
 import { RecordType } from './frame.js'
 import { readRecords } from './segment-reader.js'
+import { THRESHOLDS } from '../thresholds.js'
 
-/** Bytes and entries after which the next record begins a new span. One span is decoded in one turn. */
-const SPAN_BYTES = 1024 * 1024
-const SPAN_ENTRIES = 4096
 /** Maximum of spans, which only `--max-wals=0` reaches; then the older half is forgotten. */
 const SPANS_MAX = 65_536
 /** Approximate size of an entry's record, not counting its data. */
@@ -120,4 +118,5 @@ export class EntrySpans {
   }
 }
 
-const isFull = (span: Span, offset: number): boolean => offset - span.offset >= SPAN_BYTES || span.count >= SPAN_ENTRIES
+const isFull = (span: Span, offset: number): boolean =>
+  offset - span.offset >= THRESHOLDS.spanBytes || span.count >= THRESHOLDS.spanEntries

@@ -9,6 +9,7 @@
 // into a sparse file. Gradual filling costs 0.01 ms of that; filling all at once delays other syncs by up to 30 ms.
 
 import type { FileHandle, FileSystem } from '../../env/index.js'
+import { THRESHOLDS } from '../thresholds.js'
 
 /**
  * Bytes of zeros per write, which takes 1.2 ms (three members on one disk). Each also costs two writes and 24 KB for
@@ -17,8 +18,6 @@ import type { FileHandle, FileSystem } from '../../env/index.js'
 const PIECE_BYTES = 256 * 1024
 /** The next segment is filled this many bytes beyond the write offset of the current one. */
 const LEAD = 1024 * 1024
-/** Appends of this size gain nothing from zeros, which would only double the bytes written. */
-const LARGE_APPEND_BYTES = 512 * 1024
 
 const ZEROS = new Uint8Array(PIECE_BYTES)
 
@@ -48,7 +47,7 @@ export class NextSegment {
    */
   fillAhead(offset: number, appendedBytes = 0): void {
     const target = Math.min(offset + LEAD, this.#segmentBytes)
-    if (appendedBytes >= LARGE_APPEND_BYTES) this.#filled = Math.max(this.#filled, target)
+    if (appendedBytes >= THRESHOLDS.largeAppendBytes) this.#filled = Math.max(this.#filled, target)
     if (this.#filling || this.#taken || this.#hasFailed || this.#filled >= target) return
     this.#filling = true
     const before = this.#work

@@ -5,16 +5,14 @@ import { EMPTY_BYTES, putVarint, varintSize, poison } from '../../base/index.js'
 import type { LogEntry, LogHardState } from '../../env/index.js'
 import { LENGTH_WORD_SIZE, paddingOf, putLengthWord, RecordType } from './frame.js'
 import { entrySize, hardStateSize, putEntry, putEntryHead, putHardState } from '../format/messages.js'
+import { THRESHOLDS } from '../thresholds.js'
 
-const START_SIZE = 64 * 1024
-/** A buffer grown beyond this size by one huge entry is released afterwards. */
-const KEEP_SIZE_MAX = 4 * 1024 * 1024
 /** Size of a record's type and CRC fields if the CRC's varint takes five bytes, as it does in 15 of 16 cases. */
 const HEAD_SIZE = 8
 const CRC_SIZE_MAX = 5
 
 export class RecordBuffer {
-  #bytes = new Uint8Array(START_SIZE)
+  #bytes = new Uint8Array(THRESHOLDS.recordBufferBytes)
   #length = 0
   #crc: number
 
@@ -40,7 +38,7 @@ export class RecordBuffer {
   clear(): void {
     poison?.(this.#bytes, 0, this.#length)
     this.#length = 0
-    if (this.#bytes.length > KEEP_SIZE_MAX) this.#bytes = new Uint8Array(START_SIZE)
+    if (this.#bytes.length > THRESHOLDS.recordBufferBytesMax) this.#bytes = new Uint8Array(THRESHOLDS.recordBufferBytes)
   }
 
   addEntry(entry: LogEntry): void {

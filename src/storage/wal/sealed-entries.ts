@@ -9,11 +9,10 @@ import { MalformedRecord } from '../format/errors.js'
 import { RecordType, type RecordVisitor } from './frame.js'
 import { entrySize, putEntry } from '../format/messages.js'
 import type { RecordBuffer } from './record-buffer.js'
+import { THRESHOLDS } from '../thresholds.js'
 
 const CONTEXT = Buffer.from('log entries')
 const SIZE_BYTES = 4
-/** Once the collected entries reach this size, they are encrypted as one record. */
-const RECORD_BYTES = 256 * 1024
 
 /** Collects entries for sealed records. Call `flush` before another record is added, and before a write. */
 export class SealedEntries {
@@ -30,7 +29,7 @@ export class SealedEntries {
   addEntry(entry: LogEntry): void {
     this.#entries.push(entry)
     this.#sizeBytes += SIZE_BYTES + entrySize(entry)
-    if (this.#sizeBytes >= RECORD_BYTES) this.flush()
+    if (this.#sizeBytes >= THRESHOLDS.sealedRecordBytes) this.flush()
   }
 
   flush(): void {

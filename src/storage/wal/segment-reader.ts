@@ -29,11 +29,7 @@ import {
 } from './frame.js'
 import { decryptingVisitor } from './sealed-entries.js'
 import { hasLaterWrite, readTailBytes } from './tail.js'
-
-/** Bytes read at once. Entries are views into such blocks; adjacent entries are usually released together. */
-const BLOCK_SIZE = 1024 * 1024
-/** Bytes to read ahead from the start of the last wanted record. That usually covers the record in the same read. */
-const LAST_RECORD_SIZE = 16 * 1024
+import { THRESHOLDS } from '../thresholds.js'
 
 export interface SegmentEnd {
   /** End offset of the last valid record. */
@@ -114,7 +110,7 @@ export class SegmentReader {
   }
 
   async read(visitor: RecordVisitor, offset = 0, end = Infinity): Promise<SegmentEnd> {
-    this.#wantedEnd = end + LAST_RECORD_SIZE
+    this.#wantedEnd = end + THRESHOLDS.lastRecordBytes
     for (;;) {
       const left = this.#fileSize - offset
       if (left === 0 || offset >= end) return this.#end(offset, undefined)
@@ -232,7 +228,7 @@ export class SegmentReader {
   async #load(offset: number, length: number): Promise<void> {
     this.#block = await this.#file.read(
       offset,
-      Math.max(length, Math.min(BLOCK_SIZE + LAST_RECORD_SIZE, this.#wantedEnd - offset)),
+      Math.max(length, Math.min(THRESHOLDS.segmentBlockBytes + THRESHOLDS.lastRecordBytes, this.#wantedEnd - offset)),
     )
     this.#blockOffset = offset
     if (this.#block.length < length) throw this.#corrupt(offset, 'file became shorter while it was read')

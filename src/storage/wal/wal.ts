@@ -60,19 +60,10 @@ import { RecordBuffer } from './record-buffer.js'
 import { type SegmentName, preparedSegmentName, segmentName, segmentsFrom, segmentsOf } from '../format/segment-name.js'
 import { SealedEntries } from './sealed-entries.js'
 import { removeSegments } from './segment-removal.js'
+import { THRESHOLDS } from '../thresholds.js'
 
 /** Size at which a segment is rotated. Like etcd's, it is 64 MB and not 64 MiB. */
 export const SEGMENT_BYTES = 64_000_000
-/**
- * A larger batch is built and written in pieces of about this size, with one sync at the end: building a piece takes a
- * few milliseconds, and the loop is free while it is written.
- */
-const PIECE_BYTES = 1024 * 1024
-/**
- * Maximum of bytes buffered for hard states that change only the commit index. They normally wait for the next durable
- * write; beyond this size they are written and synced.
- */
-const UNWRITTEN_BYTES_MAX = 64 * 1024
 const SLOW_SYNC_MS = 1000
 /** Number of steps in which an unneeded segment is removed. */
 const REMOVED_PIECES = 64
@@ -133,14 +124,14 @@ interface Job extends Work {
 
 const SETTLED = Promise.resolve()
 
-/** Reports whether a batch can take the fast path: it has no snapshot, and less than `PIECE_BYTES` of data. */
+/** Reports whether a batch can take the fast path: it has no snapshot, and less than `walPieceBytes` of data. */
 const isPlain = (batch: readonly Job[]): boolean => {
   let bytes = 0
   for (const { entries, snapshot } of batch) {
     if (snapshot !== undefined) return false
     for (const { data } of entries) bytes += data.length
   }
-  return bytes < PIECE_BYTES
+  return bytes < THRESHOLDS.walPieceBytes
 }
 
 /**
@@ -233,7 +224,7 @@ export class Wal implements LogStorage {
     if (state !== undefined) {
       mustSync ||= state.term !== this.#acceptedState.term || state.vote !== this.#acceptedState.vote
     }
-    const isForLater = !mustSync && !this.#isDriving && this.#records.length <= UNWRITTEN_BYTES_MAX
+    const isForLater = !mustSync && !this.#isDriving && this.#records.length <= THRESHOLDS.walUnwrittenBytesMax
     if (isForLater) return this.#refusal() ?? this.#keepForLater(state)
     return this.#submit({ hardState: state, entries, snapshot: undefined, replaces: false, mustSync })
   }
@@ -440,10 +431,10 @@ export class Wal implements LogStorage {
       this.#sealed?.flush()
       if (job.hardState !== undefined) this.#addHardState(job.hardState)
     }
-    return mustSync || this.#records.length > UNWRITTEN_BYTES_MAX ? this.#writeDurably(false) : undefined
+    return mustSync || this.#records.length > THRESHOLDS.walUnwrittenBytesMax ? this.#writeDurably(false) : undefined
   }
 
-  /** Slow path of `#write`, for a batch with a snapshot or with `PIECE_BYTES` of data or more. */
+  /** Slow path of `#write`, for a batch with a snapshot or with `walPieceBytes` of data or more. */
   async #writeInSteps(batch: readonly Job[]): Promise<void> {
     let mustSync = false
     let inPieces = false
@@ -455,13 +446,13 @@ export class Wal implements LogStorage {
         inPieces = false
       }
       for (const entry of entries) {
-        if (entry.data.length > PIECE_BYTES && this.#sealed === undefined) {
+        if (entry.data.length > THRESHOLDS.walPieceBytes && this.#sealed === undefined) {
           inPieces = true
           await this.#writeUncopied(entry)
           continue
         }
         this.#addEntry(entry)
-        if (this.#records.length < PIECE_BYTES) continue
+        if (this.#records.length < THRESHOLDS.walPieceBytes) continue
         inPieces = true
         await this.#writePiece()
       }
@@ -472,7 +463,7 @@ export class Wal implements LogStorage {
         this.#lastIndex = Math.max(this.#lastIndex, snapshot.index)
       }
     }
-    if (mustSync || this.#records.length > UNWRITTEN_BYTES_MAX) await this.#writeDurably(inPieces)
+    if (mustSync || this.#records.length > THRESHOLDS.walUnwrittenBytesMax) await this.#writeDurably(inPieces)
   }
 
   /** Writes a large entry's data directly from its own buffer. Copying it would block the event loop. */

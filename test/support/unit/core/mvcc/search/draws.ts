@@ -6,13 +6,13 @@ import { CHUNK_BYTES, SMALL_CHUNK_BYTES } from '#src/core/mvcc/log/chunk.js'
 import { READ_AHEAD_PAIR_BYTES_MAX } from '#src/core/mvcc/log/page-list.js'
 import { RangeQuery, type SortOrder, type SortTarget } from '#src/core/mvcc/read/range.js'
 import { THROTTLED_RESPONSE_BYTES } from '#src/core/mvcc/watch/backlog.js'
-import { BYTES_PER_IO_CALL } from '#src/storage/values/value-file.js'
+import { THRESHOLDS } from '#src/storage/thresholds.js'
 import { type SeededRandom, seededRandom } from '../../../base.js'
 import { key } from '../../mvcc.js'
 import type { Model } from '../model.js'
 
 /** Values are cut from it, so that bytes from a wrong place differ. */
-const NOISE = Buffer.alloc(2 * BYTES_PER_IO_CALL, seededRandom(1).bytes(65_537))
+const NOISE = Buffer.alloc(2 * THRESHOLDS.ioCallBytes, seededRandom(1).bytes(65_537))
 /** A threshold counts up to this much beside the value: its key, its revisions, the head of its row. */
 const FRAMING_BYTES = 64
 
@@ -39,7 +39,7 @@ export class Draws {
     this.#random = random
     this.#keysPerLetter = pick([1, 4, 12, 30])
     this.#widePercent = pick([0, 5, 100])
-    this.#hugeBytes = isLarge && chance(5) ? 6 * BYTES_PER_IO_CALL : pick([0, 0, 2 * BLOCK_BYTES])
+    this.#hugeBytes = isLarge && chance(5) ? 6 * THRESHOLDS.ioCallBytes : pick([0, 0, 2 * BLOCK_BYTES])
     this.#bulkKeys = isLarge && chance(10) ? 1500 : 0
     this.#bursts = isLarge && chance(20) ? 2 : 0
     this.isCrowded = isLarge && chance(10)
@@ -88,7 +88,7 @@ export class Draws {
     if (this.#hugeBytes > 0 && chance(10)) {
       size = Math.min(
         this.#hugeBytes,
-        pick([BLOCK_BYTES, 2 * BLOCK_BYTES, BYTES_PER_IO_CALL]) + 4 - below(FRAMING_BYTES),
+        pick([BLOCK_BYTES, 2 * BLOCK_BYTES, THRESHOLDS.ioCallBytes]) + 4 - below(FRAMING_BYTES),
       )
       this.#hugeBytes -= size
     }
