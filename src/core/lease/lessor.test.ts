@@ -462,3 +462,23 @@ t.test('counts grants, renewals, revocations and expiries', async (t) => {
   t.equal(metrics.counts.get('expired'), 1, 'another leader counts its own')
   t.same(metrics.observed, [10, 2, 2, 2])
 })
+
+t.test('adopts the leases, keys and order of another lessor in place of its own', async (t) => {
+  const lessor = new Lessor(options())
+  lessor.grant(id(9), 60, 0, new MemoryRows())
+  for (const name of ['old', 'both']) lessor.attach(id(9), key(name))
+  const rows = new MemoryRows()
+  const leader = new Lessor(options())
+  for (const each of [5, 6, 7]) leader.grant(id(each), 10, 0, rows)
+  const next = restarted(rows)
+  next.attach(id(6), key('both'))
+
+  lessor.adopt(next)
+  t.strictSame([...lessor.ids()], [id(5), id(6), id(7)])
+  t.strictSame([lessor.leaseOf(key('old')), lessor.leaseOf(key('both'))], [id(0), id(6)])
+  t.strictSame([...lessor.keysOf(id(6))], [key('both')])
+  lessor.grant(id(1), 10, 0, rows)
+  lessor.promote(0, 0)
+  t.strictSame(lessor.expired(10_000), [id(5), id(6), id(7), id(1)], 'equal deadlines end in the order of the grants')
+  throws(t, () => lessor.adopt(restarted(rows)), { message: 'a leader installs no snapshot' })
+})

@@ -195,7 +195,7 @@ t.test('resumes an interrupted compaction from any crash point', async (t) => {
   await store.close()
 })
 
-t.test('the pass waits for reads below its revision, and while too many bytes are unwritten', async (t) => {
+t.test('the pass waits for reads below its revision', async (t) => {
   const backend = new MemoryBackend()
   const clock = quickClock()
   const store = await openStore(backend, { clock })
@@ -220,14 +220,69 @@ t.test('the pass waits for reads below its revision, and while too many bytes ar
     await clock.turn()
   }
   t.equal(rowsWhileReading, 0, 'no chunk was touched before the reads ended')
-  for (let i = 0; i < 2000; i++) await clock.turn()
-  t.ok(store.pendingBytes < 12 * 1024 * 1024, `${store.pendingBytes} bytes wait when nobody commits`)
   clock.turns = 'process'
   clock.lookMs = 0
   await clock.turn()
   await sweep(store, backend, swept)
   t.equal((await revisions(backend)).length, Number(names(store)))
   await store.close()
+})
+
+t.test('the pass waits while too many of its bytes are unwritten', async (t) => {
+  const MIB = 1024 * 1024
+  const backend = new MemoryBackend()
+  const clock = quickClock()
+  const store = await openStore(backend, { clock })
+  // More than half of each chunk dies, so the pass rewrites all survivors: 15 MiB.
+  const [live, dead] = ['y'.repeat(6500), 'x'.repeat(8500)]
+  for (let i = 0; i < 2400; i++) {
+    put(store, `m${i}`, live)
+    put(store, 'a', dead)
+  }
+  await commit(store, backend)
+  clock.turns = 'hand'
+  const { swept } = store.compact(store.revision)
+  for (let i = 0; i < 2000; i++) {
+    await clock.advance(10)
+    await clock.turn()
+  }
+  const { pendingBytes } = store
+  t.ok(pendingBytes > 4 * MIB && pendingBytes < 10 * MIB, `${pendingBytes} bytes wait when nobody commits`)
+  clock.turns = 'process'
+  await clock.turn()
+  await sweep(store, backend, swept)
+  t.equal((await revisions(backend)).length, 2401)
+  await store.close()
+})
+
+t.test('keeps exactly the surviving puts of one large transaction, whatever their sub revisions', async (t) => {
+  const count = 3000
+  for (const [lo, hi] of [
+    [0, 0],
+    [0, 1024],
+    [1023, 1025],
+    [1024, count],
+    [1500, 2500],
+  ] as const) {
+    const backend = new MemoryBackend()
+    const store = await openStore(backend)
+    for (const [from, to] of [
+      [0, count],
+      [lo, hi],
+    ] as const) {
+      const txn = store.beginWrite()
+      for (let i = from; i < to; i++) txn.put(key(`k${i}`), value('x'.repeat(100)), NO_LEASE)
+      txn.end()
+    }
+    put(store, 'last')
+    await commit(store, backend)
+    await sweep(store, backend, store.compact(store.revision).swept)
+    await store.close()
+    t.equal((await revisions(backend)).length, count + 1, `keys ${lo} to ${hi} were written again`)
+    const again = await openStore(backend)
+    t.equal(names(again), String(count + 1))
+    await again.close()
+  }
 })
 
 t.test('closing the store ends the pass and settles its promise', async (t) => {

@@ -1,6 +1,6 @@
 // The processes that get odd requests: a member, a gRPC proxy and an archiver, with all their ports.
 import { once } from 'node:events'
-import { existsSync, readdirSync, readlinkSync } from 'node:fs'
+import { existsSync, readdirSync, readlinkSync, writeFileSync } from 'node:fs'
 import http from 'node:http'
 import https from 'node:https'
 import { type AddressInfo, createServer } from 'node:net'
@@ -10,7 +10,7 @@ import { type SecureContext, createSecureContext } from 'node:tls'
 import { CertificateLab } from '#support/net/tls/certificates.js'
 import type { Child } from '../../../support/child.js'
 import { freePort } from '../../../support/ports.js'
-import { programWith } from '../../../support/program.js'
+import { PACKAGE, programWith } from '../../../support/program.js'
 import { LONG_REQUEST_TIMEOUT } from '../../../support/server.js'
 import { HANG_MS, waitFor } from '../../../support/wait.js'
 import type { Workbench } from '../../../support/workbench.js'
@@ -45,8 +45,13 @@ export interface Deployment {
 
 /** Holders of the member's ledger that keep data for later, not for a client. */
 const CACHES = /^(runtime|unflushed|key_index|raft_log|row_cache|row_slots|leveldb)$/
-/** The proxy's health checks have deadlines of 1 and 3 s, which a busy machine can miss. Only these are repeated. */
-const PROBE_WAS_LATE = /GET ERROR:context deadline exceeded|WATCH TIMEOUT/
+/**
+ * The proxy's health checks have deadlines of 1 and 3 s, which a busy machine can miss. This preloaded code raises them.
+ * Repeating a late check instead would hide a call that hangs.
+ */
+const PATIENT_CHECKS = `
+  const timeout = AbortSignal.timeout.bind(AbortSignal)
+  AbortSignal.timeout = (ms) => timeout(Math.max(ms, 20_000))`
 
 export async function deploy(workbench: Workbench): Promise<Deployment> {
   const lab = workbench.own(new CertificateLab())
@@ -79,18 +84,14 @@ export async function deploy(workbench: Workbench): Promise<Deployment> {
       request.on('response', resolve).on('error', reject).end(body)
     })
   const call = async (url: URL, path: string, body?: string): Promise<string> => {
-    const { page } = await waitFor(`${url.origin}${path}`, async () => {
-      const response = await send(url, path, body)
-      const page = await text(response)
-      if (response.statusCode === 200) return { page }
-      if (!PROBE_WAS_LATE.test(page)) throw new Error(`${url.origin}${path}: status ${response.statusCode}, ${page}`)
-      return undefined
-    })
+    const response = await send(url, path, body)
+    const page = await text(response)
+    if (response.statusCode !== 200) throw new Error(`${url.origin}${path}: status ${response.statusCode}, ${page}`)
     return page
   }
   /** `pages` are asked until they succeed, so that the process has its own connections; the last is the cheapest. */
-  const start = async (name: string, args: string[], url: URL, pages: string[]): Promise<Subject> => {
-    const child = workbench.spawn(...programWith(args))
+  const start = async (name: string, command: [string, string[]], url: URL, pages: string[]): Promise<Subject> => {
+    const child = workbench.spawn(...command)
     for (const page of pages)
       await waitFor(`${page} of the ${name}`, () => {
         if (!child.running) throw new Error(`the ${name} ended instead of starting:\n${child.stderr}`)
@@ -112,7 +113,7 @@ export async function deploy(workbench: Workbench): Promise<Deployment> {
     ...['--listen-metrics-urls', list(metrics), '--enable-pprof', '--bcrypt-cost=4', ...LONG_REQUEST_TIMEOUT],
     ...['--cert-file', cert, '--key-file', key, '--peer-cert-file', cert, '--peer-key-file', key],
   ]
-  const member = await start('member', memberFlags, client[0], ['/health', '/version'])
+  const member = await start('member', programWith(memberFlags), client[0], ['/health', '/version'])
   const proxyFlags = [
     ...['grpc-proxy', 'start', '--endpoints', client[0].origin, '--cert-file', cert, '--key-file', key],
     ...['--listen-addr', proxied[1].host, '--metrics-addr', proxied[0].origin],
@@ -121,9 +122,15 @@ export async function deploy(workbench: Workbench): Promise<Deployment> {
     ...['backup', 'run', '--endpoints', client[0].origin],
     ...['--to', join(directory, 'archive'), '--metrics-listen', archive.host],
   ]
+  // The executable preloads nothing, so the proxy runs from the package.
+  const preload = join(directory, 'patient-checks.cjs')
+  writeFileSync(preload, PATIENT_CHECKS)
   const [proxy, archiver] = await Promise.all([
-    start('proxy', proxyFlags, proxied[0], ['/proxy/health', '/health']),
-    start('archiver', archiverFlags, archive, ['/readyz', '/metrics']),
+    start('proxy', [process.execPath, ['--require', preload, ...PACKAGE.slice(1), ...proxyFlags]], proxied[0], [
+      '/proxy/health',
+      '/health',
+    ]),
+    start('archiver', programWith(archiverFlags), archive, ['/readyz', '/metrics']),
   ])
 
   const put = (): Promise<string> => call(client[0], '/v3/kv/put', '{"key":"YQ=="}')
