@@ -144,7 +144,7 @@ export interface MemberParts extends LoadedState {
   /** Saves the version at which the cluster is held so that etcd can return. If absent, a restart forgets it. */
   readonly versionMark?: HeldVersionStorage | undefined
   /** Reports the storage version for clients. Default: the cluster version. */
-  readonly storage?: { readonly storageVersion: string | undefined } | undefined
+  readonly keptDatabase?: { readonly storageVersion: string | undefined } | undefined
   /** Checks cluster tokens and records removals. */
   readonly clusterFacts: LocalClusterRecords
   /** Wraps a defragmentation; must call `run` once. */

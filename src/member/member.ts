@@ -413,7 +413,7 @@ export class Member implements MemberApi {
   }
 
   status(): LocalMemberStatus {
-    const { store, alarms, membership, storage } = this.#parts
+    const { store, alarms, membership, keptDatabase } = this.#parts
     return {
       version: this.#options.serverVersion,
       dbSizeBytes: store.allocatedBytes,
@@ -421,7 +421,7 @@ export class Member implements MemberApi {
       committedIndex: this.committedIndex,
       appliedIndex: this.#loop.apply.machine.appliedIndex,
       term: this.term,
-      storageVersion: storage?.storageVersion ?? membership.clusterVersion ?? '',
+      storageVersion: keptDatabase?.storageVersion ?? membership.clusterVersion ?? '',
       quotaBytes: this.#options.quotaConfiguredBytes,
       downgradeTarget: membership.downgradeTarget,
       alarms: alarms.list(),

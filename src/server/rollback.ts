@@ -22,7 +22,7 @@ export interface RollbackParts {
  * or encrypted member, whose log etcd could not read.
  * @throws Error if the flag asks for the file nevertheless
  */
-export async function openEtcdDatabase(
+export async function openKeptDatabase(
   config: ServerConfig,
   env: ServerEnvironment,
   parts: RollbackParts,

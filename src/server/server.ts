@@ -10,8 +10,9 @@ import { type HealthSource, type MonitoringDeps, createMetricsHandler } from '..
 import { problemsFrom } from '../api/status/index.js'
 import type { Audit } from '../telemetry/audit/index.js'
 import type { Tracing } from '../telemetry/tracing/index.js'
-import { bootstrapMember, findMembers, openDataDir, serveWhileWaiting } from './wiring/bootstrap.js'
+import { findMembers, openDataDir, serveWhileWaiting } from './wiring/bootstrap.js'
 import { CertificateExpiry } from './ports/certificate-expiry.js'
+import { ClusterChoice } from './wiring/cluster-choice.js'
 import { serveClients } from './wiring/clients.js'
 import type { ServerEnvironment } from './environment.js'
 import { readRootPassword } from './auth/password-file.js'
@@ -107,8 +108,10 @@ export class Server {
     resources.use(login.tokens)
     const context = { ...early, config, dial, tracing, audit, limits, witnessStore }
 
-    const data = await bootstrapMember(context, () => this.#wiring?.member.noteRows())
-    const wiring = await MemberWiring.create(context, data, login, this)
+    const choice = new ClusterChoice(context)
+    choice.servePages()
+    const data = await choice.openData(() => this.#wiring?.member.noteRows())
+    const wiring = await MemberWiring.create(context, data, choice, login, this)
     this.#wiring = wiring
     // A member that cannot dial its peers may never become ready. Serve monitoring on the client port then, so that
     // `quorate status` can show the cause. In a new cluster, a refused connection only means that a peer has not

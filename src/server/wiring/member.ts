@@ -14,7 +14,6 @@ import { type PeerReceiver, exponentialBuckets } from '../../env/index.js'
 import { createPeerHandler } from '../../api/http/index.js'
 import { type MemberProblem, memberProblem } from '../../api/status/index.js'
 import {
-  DataInconsistent,
   type LoginParts,
   Member,
   type MemberParts,
@@ -35,11 +34,11 @@ import { BackupReports } from '../backup-reports.js'
 import { fetchClusterWithId } from '../bootstrap/existing-cluster.js'
 import { DiskLost, LostDiskCheck } from '../bootstrap/lost-disk.js'
 import { MEMBER_LIST_TIMEOUT_MS, otherPeerUrls } from '../bootstrap/replace/replace.js'
-import { snapshotLoader } from '../bootstrap/open-data.js'
+import { type OpenData, snapshotLoader } from '../bootstrap/open-data.js'
 import { otherOriginRefusal, recordOtherOrigin } from '../bootstrap/other-origin.js'
 import { REPLACE_BY_HAND, findsClusterAutomatically } from '../bootstrap/plan.js'
 import { openTicketFile } from '../bootstrap/witness.js'
-import type { BootstrapResult } from './bootstrap.js'
+import type { ClusterChoice } from './cluster-choice.js'
 import { isGateOn } from '../config/index.js'
 import { gatherDiskMetrics } from '../disk/disk-metrics.js'
 import { lowDiskProblems } from '../disk/low-disks.js'
@@ -61,13 +60,15 @@ import {
 import type { StartContext } from '../start-context.js'
 import { SlowTraceLogger } from '../../telemetry/request-log/index.js'
 import { DeletionLimit } from '../memory/deletion-limit.js'
-import { openEtcdDatabase } from '../rollback.js'
+import { openKeptDatabase } from '../rollback.js'
 
 /** State of a learner that waits to be promoted. `lacks voters`: the leader refuses until more voters are running. */
 export type Promotion = 'pending' | 'lacks voters'
 
 /** Delay before a member with diverged data closes, so that it can still respond to the peer that reported it. */
 const RESPONSE_MS = 100
+
+type PeerServers = ReturnType<typeof createPeerServers>
 
 /** The server around the member. */
 export interface MemberOwner {
@@ -78,12 +79,13 @@ export interface MemberOwner {
 
 /** Parts that are opened for the member before it is built. */
 interface Opened {
+  readonly choice: ClusterChoice
   readonly login: LoginParts
   readonly network: RaftNetwork
   readonly versionMark: HeldVersionStorage | undefined
   readonly tickets: TicketStorage | undefined
   /** etcd's database file; undefined for a member whose directory etcd cannot take over. */
-  readonly database: KeptDatabase | undefined
+  readonly keptDatabase: KeptDatabase | undefined
 }
 
 export class MemberWiring {
@@ -93,7 +95,7 @@ export class MemberWiring {
   readonly traces: SlowTraceLogger
   readonly backups: BackupReports
   readonly #context: StartContext
-  readonly #data: BootstrapResult
+  readonly #data: OpenData
   readonly #owner: MemberOwner
   readonly #opened: Opened
   readonly #indexGuard: IndexGuard
@@ -102,10 +104,8 @@ export class MemberWiring {
   #missingFiles: MissingFiles | undefined
   #lostDisk: LostDiskCheck | undefined
   #staysDown = false
-  /** True while `SelfReplacement.finish` runs, which gets a newly joined learner promoted. */
-  #isJoining = false
 
-  private constructor(context: StartContext, data: BootstrapResult, opened: Opened, owner: MemberOwner) {
+  private constructor(context: StartContext, data: OpenData, opened: Opened, owner: MemberOwner) {
     const { config, env } = context
     const { clock, random, logger, metrics } = env
     this.#context = context
@@ -140,7 +140,8 @@ export class MemberWiring {
 
   static async create(
     context: StartContext,
-    data: BootstrapResult,
+    data: OpenData,
+    choice: ClusterChoice,
     login: LoginParts,
     owner: MemberOwner,
   ): Promise<MemberWiring> {
@@ -155,11 +156,11 @@ export class MemberWiring {
     const hasTickets = context.witnessStore !== undefined && dataDir.isOnDisk
     const tickets = hasTickets ? await openTicketFile(dataDir.fs, config.snapDir) : undefined
     const parts = { space: dataDir.space, backend, started, state, network }
-    const database = resources.use(await openEtcdDatabase(config, env, parts))
+    const keptDatabase = resources.use(await openKeptDatabase(config, env, parts))
     const wiring: MemberWiring = new MemberWiring(
       context,
       data,
-      { login, network, versionMark, tickets, database },
+      { choice, login, network, versionMark, tickets, keptDatabase },
       owner,
     )
     return wiring
@@ -201,27 +202,41 @@ export class MemberWiring {
 
   /** Serves the other members and starts consensus. Resolves when the cluster knows the member, or when it closes. */
   async open(): Promise<void> {
-    const { config, env, dataDir, ports, report, eventHistory, resources } = this.#context
+    const { env, dataDir, report } = this.#context
     const { member } = this
-    const { started, known, pages, formation, rebuild } = this.#data
-    const { network, database } = this.#opened
-    database?.start(member)
+    const { started } = this.#data
+    const { choice, keptDatabase } = this.#opened
+    keptDatabase?.start(member)
     report.bootstrapped(started, member)
     if (dataDir.isOnDisk) report.purging()
-    meterMember(env.memory, member, network)
-    releaseUnused(env, this.#context.indexes, resources)
-    if (dataDir.space !== undefined) resources.defer(gatherDiskMetrics(config, env, dataDir.space))
-    this.#missingFiles = resources.use(
-      dataDir.space && new MissingFiles(config, env, dataDir.space, { backend: this.#data.backend, log: started.log }),
-    )
-    this.#missingFiles?.open()
+    this.#watchMemoryAndDisk()
     // Drop the recovered entries. Raft has its own list and frees them once applied, which this reference would
     // prevent.
     Object.assign(started.recovered, { entries: [] })
+    this.#connect(this.#servePeerPort())
+    await choice.openMember(member)
+    if (keptDatabase !== undefined && !member.isClosing) await untilAborted(env.signal, keptDatabase.firstFile())
+  }
+
+  #watchMemoryAndDisk(): void {
+    const { config, env, dataDir, indexes, resources } = this.#context
+    const { backend, started } = this.#data
+    meterMember(env.memory, this.member, this.#opened.network)
+    releaseUnused(env, indexes, resources)
+    if (dataDir.space === undefined) return
+    resources.defer(gatherDiskMetrics(config, env, dataDir.space))
+    this.#missingFiles = resources.use(new MissingFiles(config, env, dataDir.space, { backend, log: started.log }))
+    this.#missingFiles.open()
+  }
+
+  #servePeerPort(): PeerServers {
+    const { config, env, dataDir, ports, report, resources } = this.#context
+    const { member } = this
+    const { network, choice } = this.#opened
     const http = peerListener(
       network,
       createPeerHandler({
-        ...peerEndpoints(member, config.requestTimeoutMs, env.logger, pages),
+        ...peerEndpoints(member, config.requestTimeoutMs, env.logger, choice.pages),
         origin: dataDir.origin,
       }),
     )
@@ -235,38 +250,28 @@ export class MemberWiring {
     ports.peer.serve(servers)
     report.serving(member.id, ports.peer)
     resources.defer(() => report.stopping())
+    return servers
+  }
+
+  /** Connects the member with the others, and fixes the order of the shutdown. */
+  #connect(servers: PeerServers): void {
+    const { config, env, eventHistory, resources } = this.#context
+    const { member } = this
+    const { network, keptDatabase } = this.#opened
     // Resources close in reverse order. The member closes before the network, so that it can still transfer the
     // leadership if it was elected during the shutdown.
     const receiver = this.#receiver()
     resources.use(network)
     resources.use(member)
-    resources.defer(() => database?.stop())
+    resources.defer(() => keptDatabase?.stop())
     network.open(receiver, servers.grpc)
     resources.use(startPeerUrlUpdater(config, { clock: env.clock, eventHistory, member, network }))
-    void formation?.monitor(member, env.onFatal)
-    if (env.memberHooks !== undefined) await untilAborted(env.signal, env.memberHooks.beforeOpen(member))
-    try {
-      await untilAborted(env.signal, member.open())
-    } catch (error) {
-      if (error instanceof DataInconsistent && error.isAlone) await rebuild?.planAfterDivergence(member)
-      throw error
-    }
-    this.#isJoining = rebuild !== undefined
-    void rebuild
-      ?.finish(member)
-      .catch((error: unknown) => {
-        env.logger.error('failed to finish rebuilding this member', { error })
-      })
-      .finally(() => (this.#isJoining = false))
-    if (!member.isClosing) void this.#data.firstState?.recordOrder()
-    if (!member.isClosing) await known.track(member)
-    if (database !== undefined && !member.isClosing) await untilAborted(env.signal, database.firstFile())
   }
 
   /** State of this member's promotion; undefined unless it is a joining learner that asks to be promoted. */
   get promotion(): Promotion | undefined {
     const { member } = this
-    if (!this.#isJoining || !member.isLearner || member.isReadReplica) return undefined
+    if (!this.#opened.choice.isJoining || !member.isLearner || member.isReadReplica) return undefined
     const voters = member.state.membership.members().flatMap(({ id, isLearner }) => (isLearner ? [] : id))
     const connected = countConnectedSince(this.#opened.network, Infinity, member.id, voters)
     return connected < votersNeededForPromotion(voters.length) ? 'lacks voters' : 'pending'
@@ -326,11 +331,11 @@ export class MemberWiring {
 
   #createMember(applyWatch: ApplyTimer): Member {
     const { config, env, dataDir, eventHistory, indexes, tracing, audit, limits, resources } = this.#context
-    const { store: opened, backend, state, started, known } = this.#data
+    const { store: opened, backend, state, started } = this.#data
     const { applied, rows, store, lessor, alarms, membership, authStore } = state
     const { clock, random, busyPoll, logger, metrics } = env
     const { stores: directories, receiveDatabase, space: disk } = dataDir
-    const { login, network, versionMark, tickets, database } = this.#opened
+    const { choice, login, network, versionMark, tickets, keptDatabase } = this.#opened
     const load = snapshotLoader(config, env, indexes, () => this.member.noteRows())
     const space =
       disk && new SnapshotSpace(clock, config.memberDir, (enough) => disk.data.spareBytes('snapshot', enough))
@@ -363,10 +368,10 @@ export class MemberWiring {
         reopen: () => this.#reopen(),
         receiveDatabase,
         space,
-        onReceived: database?.onReceived,
-        onDropped: database?.onDropped,
+        onReceived: keptDatabase?.onReceived,
+        onDropped: keptDatabase?.onDropped,
       },
-      started: { ...started, log: database?.log ?? started.log },
+      started: { ...started, log: keptDatabase?.log ?? started.log },
       eventHistory,
       observers,
       disk,
@@ -390,8 +395,8 @@ export class MemberWiring {
       tickets,
       login,
       versionMark,
-      storage: database,
-      clusterFacts: known,
+      keptDatabase,
+      clusterFacts: choice.known,
       hasLostFiles: async () => this.#missingFiles?.hasAny() ?? false,
       onDiffers: () => this.#endToRebuild(),
       aroundDefragment: (run) => this.#defragment(run),
@@ -413,7 +418,7 @@ export class MemberWiring {
 
   /** Called when the other members report that the data of this member differs from theirs. */
   async #endToRebuild(): Promise<boolean> {
-    if ((await this.#data.rebuild?.planAfterDivergence(this.member)) !== true) return false
+    if ((await this.#opened.choice.rebuild?.planAfterDivergence(this.member)) !== true) return false
     const { clock, onFatal } = this.#context.env
     const end = (): void =>
       onFatal(new Error('the data of this member differs from that of all others; the next start rebuilds it'))
@@ -431,7 +436,7 @@ export class MemberWiring {
     const { config, env } = this.#context
     const hasServed = this.#owner.isServing
     if (!findsClusterAutomatically(config)) return env.onRemoved()
-    if (hasServed && (await this.#data.known.isRemovedByOperator(this.member))) return env.onRemoved()
+    if (hasServed && (await this.#opened.choice.known.isRemovedByOperator(this.member))) return env.onRemoved()
     // A signal may have begun a normal shutdown while the peers were asked.
     if (this.#owner.isClosing) return
     const how = hasServed ? 'by the other members' : 'before it served'
@@ -445,7 +450,7 @@ export class MemberWiring {
   /** Exits the process. If acknowledged log entries were lost, prepares a replacement first. */
   #end(error: Error): void {
     const { logger, onFatal } = this.#context.env
-    const { rebuild } = this.#data
+    const { rebuild } = this.#opened.choice
     if (!(error instanceof EntriesLost || error instanceof DiskLost) || rebuild === undefined) return onFatal(error)
     const message = 'the log of this member misses entries that it had acknowledged'
     if (this.#context.config.selfHealing) logger.warn(message, { error })

@@ -2,7 +2,7 @@
 
 import type { Index } from '#src/base/index.js'
 import type { BackendRow } from '#src/env/index.js'
-import type { BootstrapResult } from '#src/server/wiring/bootstrap.js'
+import type { OpenData } from '#src/server/bootstrap/open-data.js'
 import { MemberWiring } from '#src/server/wiring/member.js'
 import { DiskStore } from '#src/storage/values/disk-store.js'
 import { Wal } from '#src/storage/wal/wal.js'
@@ -29,7 +29,7 @@ const splitBatches = (isFirst: (row: BackendRow) => boolean): (() => void) =>
   })
 
 /** Replaces the applied index from which a member replays its log. */
-const replayAfter = (indexOf: (data: BootstrapResult) => number): (() => void) =>
+const replayAfter = (indexOf: (data: OpenData) => number): (() => void) =>
   patch(MemberWiring, 'create', (create) => (context, data, ...rest) => {
     const applied = { ...data.state.applied, index: indexOf(data) as Index }
     return create(context, { ...data, state: { ...data.state, applied } }, ...rest)

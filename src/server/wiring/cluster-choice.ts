@@ -1,0 +1,125 @@
+// Decides which cluster a member belongs to, and under which ID. Its data directory says so, and without data its flags.
+// Four parts cover the cases in which those do not suffice:
+//
+//   part        answers                                                   used
+//   known       has this member's cluster existed, and with which token?  always
+//   formation   is there a cluster to join, or do we bootstrap one?       with --initial-cluster-state=auto or join
+//   firstState  does a new cluster begin empty, or from a backup?         with --quorate-restore-from
+//   rebuild     must the member give up its data and its ID?              after corruption, loss or removal
+//
+// The choice is made while the data is opened (../bootstrap/run.ts), but is final only once the cluster has accepted
+// the member. So a start calls, in this order:
+//
+// 1. `servePages`: other members that look for their cluster can ask this one.
+// 2. `openData`: runs the steps of the start, which consult the parts.
+// 3. `openMember`: starts consensus, and records the outcome when the member is accepted.
+//
+// Later, a member that finds its data wrong asks `rebuild` to prepare the next start.
+
+import { type Origin, untilAborted } from '../../base/index.js'
+import { type HttpHandler, notFound, route } from '../../api/http/index.js'
+import { DataInconsistent, type Member } from '../../member/index.js'
+import { queryPeer } from '../../net/index.js'
+import { type PeerHttpGet, rejectOtherOrigins } from '../bootstrap/existing-cluster.js'
+import { ClusterFormation } from '../bootstrap/formation/formation.js'
+import { InitialRestore } from '../bootstrap/formation/initial-restore.js'
+import { KnownCluster } from '../bootstrap/formation/known-cluster.js'
+import { PROBE_PATH } from '../bootstrap/formation/probe.js'
+import type { OpenData } from '../bootstrap/open-data.js'
+import { findsClusterAutomatically } from '../bootstrap/plan.js'
+import { SelfReplacement } from '../bootstrap/replace/self-replacement.js'
+import { bootstrap } from '../bootstrap/run.js'
+import type { StartContext } from '../start-context.js'
+import { createWaitingServers, networkOptions, peerHttpGetter } from './peers.js'
+
+export class ClusterChoice {
+  readonly known: KnownCluster
+  /** Endpoints of the peer port by which other members find the cluster. */
+  readonly pages: ReadonlyMap<string, HttpHandler>
+  readonly #context: StartContext
+  readonly #fetch: PeerHttpGet
+  readonly #formation: ClusterFormation | undefined
+  readonly #firstState: InitialRestore | undefined
+  readonly #rebuild: SelfReplacement
+  #isJoining = false
+
+  constructor(context: StartContext) {
+    const { config, env, dataDir, dial, report, eventHistory, resources } = context
+    this.#context = context
+    const fetch = (this.#fetch = peerHttpGetter(config, env, dial))
+    const onProgress = (): void => report.progress()
+    const firstState = (this.#firstState =
+      config.restoreFrom === ''
+        ? undefined
+        : new InitialRestore(config, env, { eventHistory, stores: dataDir.stores, onProgress }))
+    const known = (this.known = resources.use(new KnownCluster(config, env, fetch, dataDir.isOnDisk)))
+    const formationParts = { fetch, eventHistory, known, firstState, onWaiting: () => report.waiting() }
+    this.#formation = findsClusterAutomatically(config) ? new ClusterFormation(config, env, formationParts) : undefined
+    const pages = (this.pages = new Map([known.page]))
+    if (this.#formation !== undefined) pages.set(PROBE_PATH, this.#formation.page)
+    // Ignore peers whose cluster began from another state (origin): they must not make this member give up its data. An
+    // empty member has nothing to lose, so it accepts any origin.
+    const origin = (): Origin => (dataDir.wasBlank ? 'unknown' : dataDir.origin)
+    this.#rebuild = new SelfReplacement(config, env, {
+      fetch: rejectOtherOrigins(fetch, origin),
+      eventHistory,
+      ask: (as, to, method, request, timeoutMs) =>
+        queryPeer({ ...networkOptions(config, env, as, dial), origin: origin() }, to, method, request, timeoutMs),
+    })
+  }
+
+  /** Undefined for a member in memory or without a peer port, and with --force-new-cluster. */
+  get rebuild(): SelfReplacement | undefined {
+    const { config, env, dataDir } = this.#context
+    return dataDir.isOnDisk && env.peers === undefined && !config.forceNewCluster ? this.#rebuild : undefined
+  }
+
+  /** True while `SelfReplacement.finish` runs, which gets a newly joined learner promoted. */
+  get isJoining(): boolean {
+    return this.#isJoining
+  }
+
+  servePages(): void {
+    const { env, ports } = this.#context
+    if (this.#formation !== undefined) ports.peer.serve(createWaitingServers(env, route(this.pages, notFound)))
+  }
+
+  /** Prepares the member's data and opens it. `onRows` is called when there are changes to write to the store. */
+  async openData(onRows: () => void): Promise<OpenData> {
+    const { config, env, dataDir, report, indexes, witnessStore, resources } = this.#context
+    const parts = {
+      known: this.known,
+      formation: this.#formation,
+      firstState: this.#firstState,
+      rebuild: this.#rebuild,
+    }
+    const around = { dataDir, report, indexes, onRows, fetch: this.#fetch, witnessStore }
+    const data = await bootstrap(config, env, { ...parts, ...around }, resources)
+    await dataDir.space?.hold([config.memberDir, config.snapDir, config.walDir])
+    await this.known.adopt(data.started)
+    return data
+  }
+
+  /** Starts consensus. Resolves when the cluster knows the member, or when the member closes. */
+  async openMember(member: Member): Promise<void> {
+    const { env } = this.#context
+    const { rebuild } = this
+    void this.#formation?.monitor(member, env.onFatal)
+    if (env.memberHooks !== undefined) await untilAborted(env.signal, env.memberHooks.beforeOpen(member))
+    try {
+      await untilAborted(env.signal, member.open())
+    } catch (error) {
+      if (error instanceof DataInconsistent && error.isAlone) await rebuild?.planAfterDivergence(member)
+      throw error
+    }
+    this.#isJoining = rebuild !== undefined
+    void rebuild
+      ?.finish(member)
+      .catch((error: unknown) => {
+        env.logger.error('failed to finish rebuilding this member', { error })
+      })
+      .finally(() => (this.#isJoining = false))
+    if (!member.isClosing) void this.#firstState?.recordOrder()
+    if (!member.isClosing) await this.known.track(member)
+  }
+}
