@@ -1,5 +1,5 @@
 import t from 'tap'
-import { invariant, InvariantViolation } from './assert.js'
+import { assertAscending, invariant, InvariantViolation } from './assert.js'
 
 const textOf = (fail: () => void): string => {
   try {
@@ -35,4 +35,9 @@ t.test('does nothing when the condition holds', async (t) => {
     textOf(() => invariant(t !== undefined, 'never told %', 1)),
     'none',
   )
+})
+
+t.test('names the first constants that do not ascend', async (t) => {
+  t.equal(textOf(() => assertAscending({ A: 1, B: 2, C: 3 })), 'none')
+  t.equal(textOf(() => assertAscending({ A: 1, B: 2, C: 2 })), 'B must be below C')
 })

@@ -23,3 +23,12 @@ export function invariant(
   const told = [a, b, c]
   throw new InvariantViolation(message.replace(/%/g, () => String(told.shift())))
 }
+
+/** Throws unless each of the constants is below the next. Call it where they are declared: a wrong one then fails every start. */
+export function assertAscending(constants: Readonly<Record<string, number>>): void {
+  const entries = Object.entries(constants)
+  for (let i = 1; i < entries.length; i++) {
+    const [[lowName, low], [highName, high]] = [entries[i - 1]!, entries[i]!]
+    invariant(low < high, '% must be below %', lowName, highName)
+  }
+}

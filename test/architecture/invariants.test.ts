@@ -1,9 +1,13 @@
-// A file whose header states an invariant asserts it, or names the test that checks it.
+// A file whose header states an invariant asserts it, or names the test that checks it. Relations between
+// modules that cannot import each other are checked here.
 //
 // Runs: computing
 import { readFileSync, readdirSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import t from 'tap'
+import { assertAscending } from '#src/base/index.js'
+import { FAILOVER_DELAY_MS } from '#src/client/failover/probes.js'
+import { BRIEF_WAIT_MS } from '#src/member/inflight/brief-wait.js'
 
 const root = join(import.meta.dirname, '../../..')
 
@@ -20,4 +24,8 @@ t.test('each invariant of a header is asserted, or names tests that exist', asyn
     t.ok(named.length > 0 ? named.every((name) => tests.has(name)) : text.includes('invariant('), path)
   }
   t.ok(t.count > 10, 'the headers are found')
+})
+
+t.test('a member ends its brief wait before the client suspects it', async (t) => {
+  t.doesNotThrow(() => assertAscending({ BRIEF_WAIT_MS, FAILOVER_DELAY_MS }))
 })

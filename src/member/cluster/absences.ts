@@ -2,7 +2,7 @@
 // `--quorate-remove-after`.
 
 import type { Membership } from '../../core/apply/index.js'
-import { type MemberId, hexId } from '../../base/index.js'
+import { type MemberId, hexId, assertAscending } from '../../base/index.js'
 import type { Clock, EventHistory, Status } from '../../env/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
@@ -13,6 +13,8 @@ import { describeMembers, membersWithoutStableLink, votersOf } from './reconfig-
 const CHECK_MS = 1000
 /** If this process pauses for longer, all absences are counted from zero again: it could not observe the others. */
 const PAUSE_MAX_MS = 10_000
+// Otherwise each check would look like a pause, and no absence would ever count.
+assertAscending({ CHECK_MS, PAUSE_MAX_MS })
 /** Automatic removals leave at least this many voters. With fewer, a cluster does not survive the loss of one. */
 const VOTERS_MIN = 3
 

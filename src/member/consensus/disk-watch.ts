@@ -6,7 +6,7 @@
 //
 // Time is counted in ticks, so a pause of the process is not blamed on the disk.
 
-import { RingQueue } from '../../base/index.js'
+import { RingQueue, assertAscending } from '../../base/index.js'
 import type { RawNode } from '../../core/raft/index.js'
 import type { Gauge, Logger, Metrics } from '../../env/index.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
@@ -16,6 +16,8 @@ export const DISK_TICK_MS = 100
 export const DISK_BEHIND_MS = 1000
 /** Age of an unfinished write from which the member is not healthy. */
 export const DISK_STALLED_MS = 5000
+// The limits are measured in ticks, and a member must send its clients away before its health check fails.
+assertAscending({ DISK_TICK_MS, DISK_BEHIND_MS, DISK_STALLED_MS })
 const REPORT_MS = 60_000
 
 export interface DiskWatchOptions {

@@ -10,7 +10,7 @@
 // One entry at a time, the _sample_, is timed until it is durable here. In each tick it waits either for the quorum, or
 // for this disk alone. Only the second kind counts against the leader, so it keeps leading if all disks are slow.
 
-import { type Index, NO_INDEX } from '../../base/index.js'
+import { type Index, NO_INDEX, assertAscending } from '../../base/index.js'
 import type { RawNode } from '../../core/raft/index.js'
 import type { raftpb } from '../../proto/index.js'
 import { DISK_BEHIND_MS, DISK_STALLED_MS } from './disk-watch.js'
@@ -39,6 +39,8 @@ const HUNG_ELECTIONS = 5
  */
 const PERIOD_ELECTIONS = 60
 const STRAINED_ELECTIONS = 2
+// A leader must count as strained before its disk is found at fault, by either rule.
+assertAscending({ STRAINED_ELECTIONS, HUNG_ELECTIONS, halfPeriod: PERIOD_ELECTIONS / 2 })
 
 export type DiskFault =
   | 'a write of the log hangs'

@@ -14,7 +14,7 @@ import type { ReadWaiter } from '../api.js'
  * Limit of the wait. It is below the 400 ms after which the Node.js client suspects a member of being unresponsive
  * (client/failover/probes.ts).
  */
-const BRIEF_WAIT_MS = 250
+export const BRIEF_WAIT_MS = 250
 
 /** Lets a read continue when the barrier has passed or failed, or after `BRIEF_WAIT_MS`, whichever comes first. */
 export class BriefWait implements ReadWaiter {

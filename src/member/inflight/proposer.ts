@@ -25,7 +25,7 @@
 
 import type { ApplyOutcome } from '../../core/apply/index.js'
 import { type AuthStore, ROOT } from '../../core/auth/index.js'
-import { NO_MEMBER, type Term } from '../../base/index.js'
+import { NO_MEMBER, type Term, assertAscending } from '../../base/index.js'
 import {
   type MemoryAllowance,
   type Caller,
@@ -58,6 +58,8 @@ const PROPOSAL_BYTES_MAX = 256 * 1024 * 1024
  * can go first.
  */
 const IN_FLIGHT_MIN = 2048
+// Writes must wait before they are refused.
+assertAscending({ IN_FLIGHT_MIN, PROPOSALS_MAX })
 const IN_FLIGHT_TIMEOUT_SHARE = 0.2
 /** Time without any result after which `#maybeSendMarker` checks whether the proposals in flight are lost. */
 const MARKER_MS = 300

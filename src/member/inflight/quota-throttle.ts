@@ -4,6 +4,7 @@
 // A proposal that adds data waits only while a compaction is under way, and only near the quota. Even there writers may
 // use a part of the room that is left: a store that is nearly full of live data does not stop them for each compaction.
 
+import { assertAscending } from '../../base/index.js'
 import type { AlarmSet, Membership } from '../../core/apply/index.js'
 import type { Store } from '../../core/mvcc/index.js'
 import { etcdserverpb } from '../../proto/index.js'
@@ -11,6 +12,8 @@ import { etcdserverpb } from '../../proto/index.js'
 /** Fractions of the quota: above the first a running compaction is sped up, and above the second writes may wait. */
 const HURRY_FROM = 0.7
 const WAIT_FROM = 0.8
+// The compaction must be sped up before writes wait for it.
+assertAscending({ HURRY_FROM, WAIT_FROM })
 /** Fraction of the remaining quota that writes may use without waiting during one compaction. */
 const ALLOWANCE = 1 / 4
 

@@ -1,7 +1,7 @@
 // Lease calls that do not go through the log: renewals, remaining TTLs and lists. Only the leader has deadlines; other
 // members forward the calls to it.
 
-import { type LeaseId, RingQueue, type Term, leaseId } from '../../base/index.js'
+import { type LeaseId, RingQueue, type Term, leaseId, assertAscending } from '../../base/index.js'
 import { type KeyCheckResult, type Permissions, isKeyCheckPending } from '../../core/auth/index.js'
 import {
   type Caller,
@@ -62,6 +62,8 @@ const DISK_CHECK_MS = 200
  * further renewals behind that one, and they need this time to arrive.
  */
 const UNBLOCK_MS = 1000
+// Each delay must last until the next check, or leases would expire between the two.
+assertAscending({ DISK_CHECK_MS, UNBLOCK_MS })
 const NOT_FOUND = { kind: 'not-found' } as const
 
 export class LeaseRequests implements LeaseApi {

@@ -6,6 +6,7 @@
 //
 // Rejected: a fixed speed. It is too slow for an idle cluster and too fast for a thin link.
 
+import { assertAscending } from '../../base/index.js'
 import { type Clock, type Timer, sleep } from '../../env/index.js'
 import type { CommitTimes } from '../consensus/commit-times.js'
 
@@ -25,6 +26,8 @@ const DROP = 2 / 3
 /** Interval of the timer that shows the delay of the event loop. */
 const CHECK_MS = 10
 const PERIOD_MS = 100
+// Each period needs a measurement.
+assertAscending({ CHECK_MS, PERIOD_MS })
 /**
  * Clients count as delayed if the event loop is more than this late, or if commits take longer than twice their usual
  * time plus this.

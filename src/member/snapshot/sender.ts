@@ -2,7 +2,7 @@
 // one, and then serves all such members. quorate members get it as a stream of rows, etcd members as a database file.
 
 import { type Membership, confStateJson, confStateOf } from '../../core/apply/index.js'
-import { type ClusterId, type MemberId, hexId } from '../../base/index.js'
+import { type ClusterId, type MemberId, hexId, assertAscending } from '../../base/index.js'
 import {
   type BackendView,
   type Clock,
@@ -32,6 +32,8 @@ const UNUSED_MS = 30_000
  * refusing it, whereas a newer one may be smaller. Its open view also keeps deleted data on this member's disk.
  */
 const REFUSED_MS = 5000
+// Otherwise a refused snapshot would be offered again for as long as it is kept.
+assertAscending({ REFUSED_MS, UNUSED_MS })
 
 export interface SenderOptions {
   readonly clock: Clock

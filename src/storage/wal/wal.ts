@@ -31,7 +31,7 @@
 // A failed write or sync is final: `#fail` rejects all pending and later calls. It is unknown which bytes have reached
 // the disk, so nothing may be acknowledged on top of them.
 
-import { type Index, formatMs, invariant, errorText } from '../../base/index.js'
+import { type Index, InvariantViolation, formatMs, invariant, errorText } from '../../base/index.js'
 import {
   WalFailed,
   type Clock,
@@ -140,6 +140,8 @@ const isPlain = (batch: readonly Job[]): boolean => {
  * Invariant: `#records` holds exactly the unwritten bytes that belong in the file at `#flushedTo`. Between batches
  * these are the last sync mark (tail.ts), and hard states that only move the commit index. They wait for the next
  * durable write, because a write of their own would cost a trip through the thread pool for data that may be lost.
+ *
+ * Invariant: a job that must be synced resolves only when all its records lie before `#syncedTo`.
  */
 export class Wal implements LogStorage {
   readonly #fs: FileSystem
@@ -160,6 +162,12 @@ export class Wal implements LogStorage {
   #next: NextSegment
   /** File offset of the first byte in `#records`. */
   #flushedTo: number
+  /** File offset up to which the current segment is durable. It is below `#flushedTo` only within a batch or a rotation. */
+  #syncedTo: number
+  /** Size of the sync mark with which `#records` began after the last sync. */
+  #markBytes = 0
+  /** Size of `#records` when their write began. The write borrows them, so none may be added until it ends. */
+  #writingBytes = 0
   /** Whether the current segment may be prefilled with zeros. One that began on a nearly full disk is not. */
   #mayHaveZeros: boolean
   #bytesSinceSync = 0
@@ -205,7 +213,7 @@ export class Wal implements LogStorage {
     this.#spans = state.spans
     this.#durable = { sequence: state.segments.at(-1)!.sequence, offset: state.offset }
     this.#file = state.file
-    this.#flushedTo = state.offset
+    this.#flushedTo = this.#syncedTo = state.offset
     this.#mayHaveZeros = options.isTight?.() !== true
     this.#hardState = this.#acceptedState = state.hardState
     this.#lastIndex = this.#acceptedIndex = state.lastIndex
@@ -405,6 +413,13 @@ export class Wal implements LogStorage {
   /** Resolves the jobs of the written batch. Returns false if it starts a rotation, which calls `#drive` when done. */
   #settle(): boolean {
     const batch = this.#batch
+    const hasBuffered = this.#records.length !== this.#markBytes
+    for (const job of batch) {
+      if (this.#syncedTo === this.#flushedTo && !(job.mustSync && hasBuffered)) continue
+      // Fail the log instead of throwing, so that the callers learn of it.
+      this.#fail(new InvariantViolation('a batch ends before its records are durable'))
+      return false
+    }
     this.#batch = []
     this.#durable.offset = this.#flushedTo
     for (const job of batch) job.resolve()
@@ -472,6 +487,7 @@ export class Wal implements LogStorage {
     const padding = this.#records.addEntryHead(entry)
     await this.#writePiece()
     await this.#file.write(entry.data, this.#flushedTo)
+    invariant(this.#records.length === 0, 'a record was added within the one of entry %', entry.index)
     this.#flushedTo += entry.data.length
     this.#bytesSinceSync += entry.data.length
     this.#records.addPadding(padding)
@@ -507,12 +523,19 @@ export class Wal implements LogStorage {
     await saveSnapFile(this.#fs, this.#snapDirectory, snapshot)
     this.#records.addRaw(RecordType.snapshot, encodeSnapshotRecord(snapshot))
     await this.#writeDurably(afterPieces)
+    invariant(this.#isSynced, 'snapshot % is committed before its record is durable', snapshot.index)
     this.#lastIndex = snapshot.index
     this.#hardState = { ...(hardState ?? this.#hardState), commit: snapshot.index }
     this.#records.addHardState(this.#hardState)
   }
 
+  /** Whether all records of the current segment are durable, apart from the last sync mark. */
+  get #isSynced(): boolean {
+    return this.#syncedTo === this.#flushedTo && this.#records.length === this.#markBytes
+  }
+
   async #writePiece(): Promise<void> {
+    this.#writingBytes = this.#records.length
     await this.#file.write(this.#records.view(), this.#flushedTo)
     this.#bytesSinceSync += this.#records.length
     this.#forgetWritten()
@@ -520,6 +543,9 @@ export class Wal implements LogStorage {
 
   /** @param afterPieces earlier pieces of the batch are in the file without being durable. */
   #writeDurably(afterPieces: boolean): Promise<void> {
+    // `FileHandle.writeDurably` may sync only its own bytes.
+    invariant(afterPieces || this.#syncedTo === this.#flushedTo, 'bytes from % on would stay unsynced', this.#syncedTo)
+    this.#writingBytes = this.#records.length
     this.#syncStartedMs = this.#options.clock.monotonicMs()
     this.#bytesSinceSync += this.#records.length
     const file = this.#file
@@ -532,7 +558,9 @@ export class Wal implements LogStorage {
   readonly #onDurable = (): void => {
     const { clock, onSync, logger } = this.#options
     this.#forgetWritten()
+    this.#syncedTo = this.#flushedTo
     this.#records.addCrc()
+    this.#markBytes = this.#records.length
     const tookMs = clock.monotonicMs() - this.#syncStartedMs
     this.#lastSyncBytes = this.#bytesSinceSync
     onSync?.(tookMs, this.#bytesSinceSync)
@@ -541,6 +569,7 @@ export class Wal implements LogStorage {
   }
 
   #forgetWritten(): void {
+    invariant(this.#records.length === this.#writingBytes, 'a record was added during a write')
     this.#flushedTo += this.#records.length
     this.#records.clear()
   }
@@ -550,17 +579,20 @@ export class Wal implements LogStorage {
    * (CRC, metadata, hard state) are durable, so a crash never leaves a segment without them.
    */
   async #rotate(): Promise<void> {
+    invariant(this.#batch.length === 0, 'a segment ends within a batch')
     const old = this.#file
     if (this.#records.length > 0) await this.#writePiece()
     await old.truncate(this.#flushedTo)
     await old.syncData()
+    this.#syncedTo = this.#flushedTo
     this.#segments.at(-1)!.sizeBytes = this.#flushedTo
 
     const next = this.#next
     this.#file = await next.take()
     await old.close()
 
-    this.#flushedTo = 0
+    invariant(this.#syncedTo === this.#flushedTo && this.#records.length === 0, 'a segment begins before the last is durable')
+    this.#flushedTo = this.#syncedTo = 0
     this.#records.addCrc()
     this.#records.addRaw(RecordType.metadata, this.#metadata)
     if (!isEmptyHardState(this.#hardState)) this.#records.addHardState(this.#hardState)
@@ -569,6 +601,7 @@ export class Wal implements LogStorage {
     const index = this.#lastIndex + 1
     const name = segmentName(sequence, index)
     const path = `${this.#directory}/${name}`
+    invariant(this.#isSynced, 'segment % gets its name before its first records are durable', sequence)
     await this.#fs.rename(next.path, path)
     await this.#fs.syncDirectory(this.#directory)
     // Lock only after the rename, because on some systems a lock file is named after the segment. Until then, the locks
@@ -599,6 +632,7 @@ export class Wal implements LogStorage {
   async #close(): Promise<void> {
     if (this.#isDriving) await new Promise<void>((resolve) => (this.#onIdle = resolve))
     try {
+      invariant(this.#batch.length + this.#waiting.length === 0, 'the log closes before its last batch')
       if (this.#failure === undefined) {
         if (this.#records.length > 0) await this.#writePiece()
         await this.#file.syncData()
