@@ -1,10 +1,30 @@
 // Decides whether a client's write is admitted, waits, or is refused. This member decides alone, before it proposes the
-// write. Each limit has a _guard_, and `REASONS` lists them in the order in which a write meets them:
+// write. A write meets the following in order (docs/internals/runtime.md has the metrics).
 //
-// - `quota` is checked by the gRPC services, because etcd does so before it validates the request.
-// - The next three look at the request, and run in `Admission.check`.
-// - The rest look at the queue of proposals, and run in inflight/proposer.ts. Those marked `wait` are asked again until
-//   they admit the write.
+// 1. Each limit has a _guard_, which `REASONS` lists. These refuse the write:
+//
+//   quota          the store is at its quota, or NOSPACE is active     gRPC services: etcd checks it before it validates
+//   prefix_limit   a limit of the operator is reached                  `Admission.check`
+//   key_index      the key index is at its memory limit                `Admission.check`
+//   tombstones     those of a deletion would not fit                   `Admission.check`
+//   proposals      the pending proposals are at their limit            `Proposer.submit`
+//   apply_backlog  the same, while applying lags                       `Proposer.submit`
+//
+// 2. These hold back a write that adds data, and are asked again until they admit it (`Proposer.#admits`):
+//
+//   in_flight      enough proposals are in Raft                        until one of them ends
+//   compaction     a compaction frees space near the quota             until it has freed enough, or ends
+//   disk           the proposals in flight need all free disk space    until they are stored, or space is freed
+//
+// 3. An admitted write of any kind still waits in `Proposer.flush`. These waits concern the member and not one write,
+//    so they have no guard and are not counted:
+//
+//   no leader      `LeaderTracker.leader`                              until one is known
+//   store behind   `BackendCommitter.overloaded`: too much unflushed   until a batch of the store is written
+//   leader behind  `LeaderPace.isBehind`: its log or store lags        until its disk catches up, or another one leads
+//   Raft refuses   a handover runs, or too much is uncommitted         until that ends, or entries are applied
+//
+// The request timeout ends every wait.
 
 import type { Steps } from '../core/mvcc/index.js'
 import type { Caller, Counter, EventHistory, Gauge, LabelledMetrics, Status } from '../env/index.js'

@@ -248,7 +248,7 @@ export class Proposer {
 
   /**
    * Proposes the waiting requests. As in etcd they keep waiting without a leader, until there is one or they time out.
-   * They also wait while the backend is far behind, and those that add data while a throttle holds them.
+   * admission.ts lists all reasons to wait; a new one belongs there too.
    */
   flush(): void {
     // If the held writes wait for space, the deletes behind them go ahead, because they may free that space.
