@@ -54,7 +54,7 @@ export {
   parseSocketUrl,
   parseUrl,
 } from './url.js'
-export { putVarint, varintSize } from './varint.js'
+export { putVarint, readVarint, varintSize } from './varint.js'
 export { TokenBucket } from './token-bucket.js'
 export { embeddedFiles } from './embedded-files.js'
 export { splitBytes } from './pieces.js'

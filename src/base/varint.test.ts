@@ -1,5 +1,5 @@
 import t from 'tap'
-import { putVarint, varintSize } from './varint.js'
+import { putVarint, readVarint, varintSize } from './varint.js'
 
 t.test('a number takes the bytes that it needs, and no others are touched', async (t) => {
   const edges = Array.from({ length: 7 }, (_, i) => 2 ** (7 * (i + 1)))
@@ -15,5 +15,8 @@ t.test('a number takes the bytes that it needs, and no others are touched', asyn
     )
     t.equal(Number(written.reduceRight((sum, byte) => (sum << 7n) | BigInt(byte & 127), 0n)), value)
     t.same([bytes[1], bytes[end]], [0xee, 0xee])
+    t.strictSame(readVarint(bytes, 2, end, end - 2), { value, bytes: end - 2 })
+    t.equal(readVarint(bytes, 2, end - 1, 8), 'short')
+    t.equal(readVarint(bytes, 2, end, end - 3), undefined)
   }
 })

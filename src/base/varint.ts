@@ -25,3 +25,22 @@ export const putVarint = (target: Uint8Array, pos: number, value: number): numbe
   target[pos++] = value
   return pos
 }
+
+/**
+ * Reads the varint at `pos`, and returns it with its size. Returns 'short' if it continues at `end`, and undefined if it
+ * takes more than `bytesMax` bytes. A value beyond a safe integer is rounded.
+ */
+export function readVarint(
+  bytes: Uint8Array,
+  pos: number,
+  end: number,
+  bytesMax: number,
+): { readonly value: number; readonly bytes: number } | 'short' | undefined {
+  for (let i = 0, value = 0, factor = 1; i < bytesMax; i++, factor *= 128) {
+    if (pos + i >= end) return 'short'
+    const byte = bytes[pos + i]!
+    value += (byte & 127) * factor
+    if (byte < 128) return { value, bytes: i + 1 }
+  }
+  return undefined
+}

@@ -5,7 +5,7 @@
 // the enclosing fields, and then decoded. To learn whether a field is a nested message or plain bytes, the decoder lets
 // the codec decode that field with empty content. A "record" is the decoded object of a message.
 
-import { EMPTY_BYTES, invariant } from '../../base/index.js'
+import { EMPTY_BYTES, invariant, readVarint } from '../../base/index.js'
 import type { Codec } from '../../env/index.js'
 
 export type Fields = Record<string, unknown>
@@ -102,13 +102,10 @@ export class PartDecoder {
 
   /** Returns undefined if `bytes` end within the varint. */
   #varint(bytes: Uint8Array, pos: number): number | undefined {
-    for (let value = 0, factor = 1; pos < bytes.length; factor *= 128) {
-      const byte = bytes[pos++]!
-      value += (byte & 127) * factor
-      this.#pos = pos
-      if (byte < 128) return value
-    }
-    return undefined
+    const found = readVarint(bytes, pos, bytes.length, Infinity)
+    if (typeof found !== 'object') return undefined
+    this.#pos = pos + found.bytes
+    return found.value
   }
 
   /** Returns the end of the field whose tag was read last; undefined if `bytes` end before that is known. */

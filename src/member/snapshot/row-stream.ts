@@ -17,17 +17,7 @@
 // Rows come bucket by bucket, each in key order.
 
 import { crc32c } from '@node-rs/crc32'
-import {
-  type ClusterId,
-  EMPTY_BYTES,
-  type Index,
-  type Term,
-  clusterId,
-  index,
-  putVarint,
-  term,
-  poison,
-} from '../../base/index.js'
+import { type ClusterId, EMPTY_BYTES, type Index, type Term, clusterId, index, putVarint, term, poison, readVarint } from '../../base/index.js'
 import { type BackendView, type Bucket, BUCKETS } from '../../env/index.js'
 
 export interface RowStreamHeader {
@@ -277,14 +267,9 @@ export class RowStreamReader {
 
   /** Returns undefined when the varint is incomplete. */
   #varint(at: number): { readonly value: number; readonly bytes: number } | undefined {
-    let value = 0
-    for (let i = 0; i < VARINT_BYTES_MAX; i++) {
-      if (at + i >= this.#length) return undefined
-      const byte = this.#bytes[at + i]!
-      value += (byte & 0x7f) * 0x80 ** i
-      if (value > Number.MAX_SAFE_INTEGER) break
-      if (byte < 0x80) return { value, bytes: i + 1 }
-    }
+    const found = readVarint(this.#bytes, at, this.#length, VARINT_BYTES_MAX)
+    if (found === 'short') return undefined
+    if (found !== undefined && Number.isSafeInteger(found.value)) return found
     throw new MalformedRows('a number out of range')
   }
 }

@@ -1,5 +1,7 @@
 // Reads the variable-length numbers of LevelDB's files.
 
+import { readVarint } from '../../base/index.js'
+
 /** Thrown when bytes do not have the expected format. */
 export class MalformedFile extends Error {
   override readonly name = 'MalformedFile'
@@ -20,14 +22,10 @@ export class ByteReader {
 
   /** @throws MalformedFile also for numbers beyond a safe integer. */
   varint(): number {
-    let value = 0
-    for (let factor = 1; factor <= 2 ** 49; factor *= 128) {
-      const byte = this.#bytes[this.#at++]
-      if (byte === undefined) break
-      value += (byte & 0x7f) * factor
-      if (byte < 0x80 && Number.isSafeInteger(value)) return value
-    }
-    throw new MalformedFile('malformed number')
+    const found = readVarint(this.#bytes, this.#at, this.#bytes.length, 8)
+    if (typeof found !== 'object' || !Number.isSafeInteger(found.value)) throw new MalformedFile('malformed number')
+    this.#at += found.bytes
+    return found.value
   }
 
   /**

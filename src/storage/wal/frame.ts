@@ -6,6 +6,7 @@
 //
 // `crc` is the CRC-32C over the data of all records from the beginning of the log up to and including this one.
 
+import { readVarint } from '../../base/index.js'
 import { FieldReader } from '../format/protobuf.js'
 
 /** etcd's record types, and quorate's own `sealedEntries` for encrypted entries (sealed-entries.ts). */
@@ -83,14 +84,10 @@ export class RecordView {
 export const claimedSize = (bytes: Uint8Array, start: number, end: number): number | 'short' | undefined => {
   let pos = start
   const varint = (): number | 'short' | undefined => {
-    let value = 0
-    for (let scale = 1; ; scale *= 0x80) {
-      if (pos >= end) return 'short'
-      const byte = bytes[pos++]!
-      value += (byte & 0x7f) * scale
-      if (byte < 0x80) return value
-      if (scale > 0x10_0000_0000) return undefined
-    }
+    const found = readVarint(bytes, pos, end, 7)
+    if (typeof found !== 'object') return found
+    pos += found.bytes
+    return found.value
   }
   for (const tag of [0x08, 0x10]) {
     if (pos >= end) return 'short'
