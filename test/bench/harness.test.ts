@@ -27,12 +27,12 @@ await t.test('flags without a name go to the simple loads', async (t) => {
 
 await t.test('repeats only the runs that failed or are missing', async (t) => {
   const record = join(workbench.directory(), 'runs')
-  const line = (rate: number, outcome: object): string =>
-    `${JSON.stringify({ title: `${rate} calls/s`, round: 0, contender: 'quorate', ...outcome })}\n`
-  writeFileSync(record, line(200, { figures: { us: 777 } }) + line(2000, { error: 'killed' }))
-  const result = await bench('sampling', '--brief', '--record', record)
-  matches(t, result, { code: 0, stdout: /200 calls\/s +\| 777 / })
-  t.same(result.stderr.match(/\d+(?= calls)/g), ['2000', '15000', '50000'])
+  const line = (contender: string, outcome: object): string =>
+    `${JSON.stringify({ title: 'Replicas', round: 0, contender, ...outcome })}\n`
+  writeFileSync(record, line('0', { figures: { recorded: 777 } }) + line('1', { error: 'killed' }))
+  matches(t, await bench('replicas', '--brief', '--counts=0,1,2', '--record', record), { code: 0, stdout: /recorded +\| 777 / })
+  const added = readFileSync(record, 'utf8').trim().split('\n').slice(2)
+  t.same(added.map((run) => (JSON.parse(run) as { contender: string }).contender), ['1', '2'])
 })
 
 await t.test('all prints the runs that its directory has', async (t) => {

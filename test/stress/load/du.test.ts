@@ -1,4 +1,4 @@
-// `quorate du` on a million keys: the member serves other calls meanwhile. bench/du.mjs measures the times.
+// `quorate du` on a million keys: the member serves other calls meanwhile.
 //
 // Runs: alone
 import t from 'tap'
