@@ -68,7 +68,7 @@ export interface LogStorage extends FileOwner {
   saveSnapshot(snapshot: LogSnapshot): Promise<void>
   /**
    * Like `saveSnapshot`, but writes no record to the log. quorate's next start begins at this checkpoint. etcd ignores
-   * it and needs the older log to start, so that must not be released. Absent where etcd cannot read the log.
+   * it and needs the older log to start, so that must not be released. Absent in a log that is not on disk.
    */
   saveCheckpoint?(snapshot: LogSnapshot): Promise<void>
   /** Makes the commit index durable, which `append` may leave for a later write. */

@@ -1,5 +1,4 @@
-// One complete server: opens its parts in order, and closes them in reverse. Apart from main.ts, src/server is the only
-// place that knows all other modules.
+// One complete server: opens its parts in order, and closes them in reverse.
 
 import { FIRST_AUTH_REVISION } from '../core/auth/index.js'
 import { type MemberId, hexId, parseS3Url } from '../base/index.js'

@@ -114,7 +114,7 @@ export type StartStep =
       readonly order: string | undefined
     }
   /**
-   * Ends the start with `error`. `remedy` is omitted if the error includes one. `wasReplacedRecently` means that the
+   * Ends the start with `error`. `remedy` is omitted if the error includes one. `isRepeat` means that the
    * data is corrupt again soon after a replacement.
    */
   | { readonly kind: 'refuse'; readonly error: Error; readonly remedy?: string; readonly isRepeat?: boolean }

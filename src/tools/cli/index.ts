@@ -60,8 +60,8 @@ export const runCommand = async (args: readonly string[]): Promise<number | unde
   if (/^--?h(?:elp)?$/.test(name)) {
     if (withProgramName('quorate').startsWith('quorate') && process.stdout.isTTY)
       return (await import('./overview.js')).helpByTask()
-    // Under the name `etcd`, the server prints the help instead, split between stdout and stderr as scripts expect.
     if (withProgramName('etcd').startsWith('quorate')) return (await import('./overview.js')).help()
+    // Under the name `etcd`, go on: the server prints its help, split between stdout and stderr as scripts expect.
   }
   if (name === '' || name.startsWith('-')) return server([name, ...rest])
   const { unknownCommand } = await import('./common/unknown-command.js')

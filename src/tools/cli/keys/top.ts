@@ -22,7 +22,7 @@ import { topText } from './top-text.js'
 
 const { ClusterService, MemberListRequest } = etcdserverpb
 const { InspectService } = quoratepb
-/** Rows to request from each member. More than are shown, since a row that a member omits is missing from the sum. */
+/** Fewest rows to request from each member, even if fewer are shown: a row that one omits is missing from the sum. */
 const ROWS_PER_MEMBER_MIN = 100
 const INTERVAL_MS_MIN = 100
 /** Escape sequences that enter and leave the alternate screen, with a hidden cursor and no line wrapping. */
