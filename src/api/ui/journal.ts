@@ -3,11 +3,10 @@
 import {
   type ProblemsAndBackup,
   type WitnessReport,
-  parseProblemsAndBackup,
-  parseWitness,
+  parseJournal,
   problemsFrom,
 } from '../status/index.js'
-import { fetchText, fieldOf, isReachable, listField, textField } from './gateway.js'
+import { fetchText, isReachable } from './gateway.js'
 import type { Release } from './words.js'
 
 export interface HistoryStep {
@@ -63,51 +62,28 @@ export async function readEventHistory(urls: readonly string[]): Promise<MemberE
 }
 
 export function eventHistoryOf(page: unknown): MemberEventHistory {
-  const member = textField(page, 'name')
-  const broken = listField(page, 'links').filter((link) => textField(link, 'dialError') !== '')
-  const build = fieldOf(page, 'build')
-  const entries = (name: string) => listField(page, name).filter((entry) => fieldOf(entry, 'isAlias') !== true)
-  const texts = <Name extends string>(list: string, ...names: Name[]) =>
-    entries(list).map(
-      (entry) => Object.fromEntries(names.map((name) => [name, textField(entry, name)])) as Record<Name, string>,
-    )
-  const facts = {
-    certificates: texts('certificates', 'file', 'subject', 'notAfter'),
-    unreadableCrls: texts('unreadableCrls', 'file', 'error'),
-    waits: texts('waits', 'task', 'why'),
-  }
-  const findings = parseProblemsAndBackup(page)
+  const journal = parseJournal(page)
+  const { name: member, id, clusterId = '', build, links = [], heldVersion = '', backup, witness } = journal
+  const steps = journal.steps.filter(({ isAlias }) => isAlias !== true)
+  const waits = journal.waits.filter(({ isAlias }) => isAlias !== true)
   return {
-    ...findings,
-    ...parseWitness(page),
-    problems: findings.problems ?? problemsFrom(facts, Date.now()),
+    ...(backup && { backup }),
+    ...(witness && { witness }),
+    problems: journal.problems ?? problemsFrom({ ...journal, waits }, Date.now()),
     name: member,
-    clusterId: textField(page, 'clusterId'),
-    id: textField(page, 'id'),
-    build:
-      build === undefined ? undefined : { version: textField(build, 'version'), commit: textField(build, 'commit') },
-    links: broken.map((link) => ({
-      from: member,
-      to: textField(link, 'name') || textField(link, 'id'),
-      toId: textField(link, 'id'),
-      urls: listField(link, 'urls').join(', '),
-      error: textField(link, 'dialError'),
-      works: fieldOf(link, 'works') === true,
-    })),
-    heldVersion: textField(page, 'heldVersion'),
-    steps: entries('steps').map((step) => ({
-      atMs: Date.parse(textField(step, 'time')),
+    clusterId,
+    id,
+    build,
+    links: links
+      .filter(({ dialError }) => dialError !== '')
+      .map(({ id, name, urls, dialError, works }) => ({ from: member, to: name || id, toId: id, urls: urls.join(', '), error: dialError, works })),
+    heldVersion,
+    steps: steps.map(({ time, step, fields }) => ({
+      atMs: Date.parse(time),
       member,
-      text: textField(step, 'step'),
-      details: Object.entries(Object(fieldOf(step, 'fields')) as object)
-        .map(([name, value]) => `${name} ${String(value)}`)
-        .join(', '),
+      text: step,
+      details: Object.entries(fields).map((field) => field.join(' ')).join(', '),
     })),
-    waits: entries('waits').map((wait) => ({
-      sinceMs: Date.parse(textField(wait, 'since')),
-      member,
-      task: textField(wait, 'task'),
-      why: textField(wait, 'why'),
-    })),
+    waits: waits.map(({ since, task, why }) => ({ sinceMs: Date.parse(since), member, task, why })),
   }
 }

@@ -1,7 +1,7 @@
 // Reads a member's /quorate/journal: its automatic actions, what it waits for, the state of its links, and its build.
 // Also reads the other pages that need no login: /health and /metrics.
 
-import { type ProblemsAndBackup, parseProblemsAndBackup, parseWitness } from '../../../api/status/index.js'
+import { type ProblemsAndBackup, parseJournal } from '../../../api/status/index.js'
 import type { Build } from '../../../base/index.js'
 import type { ClientTls } from '../../../client/index.js'
 import type { CertificatesBody, EventHistoryBody, LinksBody } from '../../../server/index.js'
@@ -84,54 +84,7 @@ const jsonOf = (text: string): unknown => {
   }
 }
 
-/** Keeps only well-formed fields, since the response may come from another release. */
-export const parseJournalResponse = (value: unknown): JournalResponse => {
-  const { name, id, steps, waits, links, heldVersion, members, hasLeader, build } = recordOf(value)
-  const { version, commit } = recordOf(build)
-  const { certificates, unreadableCrls, leaderPriority, originMismatches, peerUrls } = recordOf(value)
-  return {
-    name: stringIn(name),
-    id: stringIn(id),
-    steps: listOf(steps).map(({ time, step, fields, isAlias }) => ({
-      time: stringIn(time),
-      step: stringIn(step),
-      fields: Object.fromEntries(
-        Object.entries(recordOf(fields)).map(([key, text]) => [stringIn(key), stringIn(text)]),
-      ),
-      ...(isAlias === true && { isAlias }),
-    })),
-    waits: listOf(waits).map(({ since, task, why, isAlias }) => ({
-      since: stringIn(since),
-      task: stringIn(task),
-      why: stringIn(why),
-      ...(isAlias === true && { isAlias }),
-    })),
-    ...(Array.isArray(links) && { links: listOf(links).map(linkOf) }),
-    ...(Array.isArray(originMismatches) && { originMismatches: stringsIn(originMismatches) }),
-    ...(stringIn(heldVersion) !== '' && { heldVersion: stringIn(heldVersion) }),
-    ...(Array.isArray(certificates) && {
-      certificates: listOf(certificates).map(({ file, subject, serial, notAfter }) => ({
-        file: stringIn(file),
-        subject: stringIn(subject),
-        serial: stringIn(serial),
-        notAfter: stringIn(notAfter),
-      })),
-    }),
-    ...(Array.isArray(unreadableCrls) && {
-      unreadableCrls: listOf(unreadableCrls).map(({ file, error }) => ({
-        file: stringIn(file),
-        error: stringIn(error),
-      })),
-    }),
-    ...parseProblemsAndBackup(value, sanitizeForTerminal),
-    ...parseWitness(value, sanitizeForTerminal),
-    ...(Array.isArray(peerUrls) && { peerUrls: stringsIn(peerUrls) }),
-    ...(Array.isArray(members) && { members: listOf(members).map(memberOf) }),
-    ...(typeof hasLeader === 'boolean' && { hasLeader }),
-    ...(typeof leaderPriority === 'number' && { leaderPriority }),
-    ...(stringIn(version) !== '' && { build: { version: stringIn(version), commit: stringIn(commit) } }),
-  }
-}
+export const parseJournalResponse = (value: unknown): JournalResponse => parseJournal(value, sanitizeForTerminal)
 
 /**
  * Returns the members that a /quorate/journal response names. For older releases they are derived from its peer
@@ -139,42 +92,10 @@ export const parseJournalResponse = (value: unknown): JournalResponse => {
  */
 export const membersInJournal = ({ id, name, links, members }: JournalResponse): readonly ReportedMember[] => {
   const linked = links === undefined ? [] : [{ id, name, urls: [] }, ...links]
-  const all = members ?? linked.map(({ id, name, urls }) => memberOf({ id, name, peerUrls: urls }))
+  const all = members ?? linked.map(({ id, name, urls }) => ({ id, name, peerUrls: urls, clientUrls: [], isLearner: false }))
   return all.filter(({ id }) => /^[0-9a-f]{1,16}$/.test(id))
-}
-
-const memberOf = ({
-  id,
-  name,
-  peerUrls,
-  clientUrls,
-  isLearner,
-}: Readonly<Record<string, unknown>>): ReportedMember => ({
-  id: stringIn(id),
-  name: stringIn(name),
-  peerUrls: stringsIn(peerUrls),
-  clientUrls: stringsIn(clientUrls),
-  isLearner: isLearner === true,
-})
-
-const linkOf = (link: Readonly<Record<string, unknown>>): ReportedLink => {
-  const { id, name, urls, isEtcd, works, dialError, tunnelError, detour, dialsUs } = link
-  return {
-    id: stringIn(id),
-    name: stringIn(name),
-    urls: stringsIn(urls),
-    isEtcd: isEtcd === true,
-    works: works === true,
-    dialsUs: dialsUs === true,
-    dialError: stringIn(dialError),
-    tunnelError: stringIn(tunnelError),
-    detour: stringIn(detour),
-  }
 }
 
 const recordOf = (value: unknown): Readonly<Record<string, unknown>> =>
   typeof value === 'object' && value !== null ? (value as Readonly<Record<string, unknown>>) : {}
-const listOf = (value: unknown): Readonly<Record<string, unknown>>[] =>
-  Array.isArray(value) ? value.map(recordOf) : []
-const stringsIn = (value: unknown): string[] => (Array.isArray(value) ? value.map(stringIn) : [])
 const stringIn = (value: unknown): string => (typeof value === 'string' ? sanitizeForTerminal(value) : '')
