@@ -544,7 +544,7 @@ export class Wal implements LogStorage {
   /** @param afterPieces earlier pieces of the batch are in the file without being durable. */
   #writeDurably(afterPieces: boolean): Promise<void> {
     // `FileHandle.writeDurably` may sync only its own bytes.
-    invariant(afterPieces || this.#syncedTo === this.#flushedTo, 'bytes from % on would stay unsynced', this.#syncedTo)
+    if (!afterPieces && this.#syncedTo !== this.#flushedTo) throw new InvariantViolation('pieces would stay unsynced')
     this.#writingBytes = this.#records.length
     this.#syncStartedMs = this.#options.clock.monotonicMs()
     this.#bytesSinceSync += this.#records.length
@@ -569,7 +569,7 @@ export class Wal implements LogStorage {
   }
 
   #forgetWritten(): void {
-    invariant(this.#records.length === this.#writingBytes, 'a record was added during a write')
+    if (this.#records.length !== this.#writingBytes) throw new InvariantViolation('a record was added during a write')
     this.#flushedTo += this.#records.length
     this.#records.clear()
   }
@@ -591,7 +591,10 @@ export class Wal implements LogStorage {
     this.#file = await next.take()
     await old.close()
 
-    invariant(this.#syncedTo === this.#flushedTo && this.#records.length === 0, 'a segment begins before the last is durable')
+    invariant(
+      this.#syncedTo === this.#flushedTo && this.#records.length === 0,
+      'a segment begins before the last is durable',
+    )
     this.#flushedTo = this.#syncedTo = 0
     this.#records.addCrc()
     this.#records.addRaw(RecordType.metadata, this.#metadata)
