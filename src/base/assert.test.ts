@@ -38,6 +38,12 @@ t.test('does nothing when the condition holds', async (t) => {
 })
 
 t.test('names the first constants that do not ascend', async (t) => {
-  t.equal(textOf(() => assertAscending({ A: 1, B: 2, C: 3 })), 'none')
-  t.equal(textOf(() => assertAscending({ A: 1, B: 2, C: 2 })), 'B must be below C')
+  t.equal(
+    textOf(() => assertAscending({ A: 1, B: 2, C: 3 })),
+    'none',
+  )
+  t.equal(
+    textOf(() => assertAscending({ A: 1, B: 2, C: 2 })),
+    'B must be below C',
+  )
 })

@@ -26,6 +26,7 @@
 //
 // The request timeout ends every wait.
 
+import { WORDINGS } from '../base/index.js'
 import type { Steps } from '../core/mvcc/index.js'
 import type { Caller, Counter, EventHistory, Gauge, LabelledMetrics, Status } from '../env/index.js'
 import { errors, type etcdserverpb } from '../proto/index.js'
@@ -44,9 +45,6 @@ const REASONS = {
 } as const
 export type AdmissionReason = keyof typeof REASONS
 const ORDER = Object.keys(REASONS) as AdmissionReason[]
-
-/** Task in the event history, by which `quorate status` and the status page find a member that refuses writes. */
-const TASK = 'accept writes'
 
 /**
  * Authorization errors with which a check may end. They are not counted as refusals, because the metric would then tell
@@ -152,7 +150,7 @@ export class Admission {
       first ??= refusal
       if (refusal !== undefined || guard.isShort?.() === true) this.#options.store.hurryCompaction()
     }
-    this.#options.eventHistory.waits(TASK, first)
+    this.#options.eventHistory.waits(WORDINGS.acceptWrites, first)
   }
 
   *#checkSteps(request: etcdserverpb.InternalRaftRequest, caller: Caller, pos: number, check: Check): Check {

@@ -1,7 +1,7 @@
 // One complete server: opens its parts in order, and closes them in reverse.
 
 import { FIRST_AUTH_REVISION } from '../core/auth/index.js'
-import { type MemberId, hexId, parseS3Url } from '../base/index.js'
+import { type MemberId, hexId, parseS3Url, WORDINGS } from '../base/index.js'
 import type { WitnessStore } from '../env/index.js'
 import type { LocalChannel } from '../api/invoker/index.js'
 import { SERVER_VERSION, type ServerConfig, urlTexts } from './config/index.js'
@@ -118,8 +118,10 @@ export class Server {
     const lateMs = wiring.member.cluster.firstContact.isBlank ? Infinity : env.clock.monotonicMs() + LEADERLESS_MS
     const dialCheck = env.clock.every(DIAL_CHECK_MS, () => {
       const { hasLeader, links = [] } = wiring.links
-      const harmless = env.clock.monotonicMs() < lateMs ? /^$|connection refused$/ : /^$/
-      if (hasLeader === true || links.every(({ dialError }) => harmless.test(dialError))) return
+      const isEarly = env.clock.monotonicMs() < lateMs
+      const isHarmless = (error: string): boolean =>
+        error === '' || (isEarly && error.endsWith(WORDINGS.connectionRefused))
+      if (hasLeader === true || links.every(({ dialError }) => isHarmless(dialError))) return
       dialCheck.cancel()
       serveWhileWaiting(config, context)
     })

@@ -52,7 +52,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   'api/json': [...basics, 'api/invoker'],
   'api/http': [...basics, 'member', 'telemetry/metrics', 'kubernetes'],
   'api/progress': [],
-  'api/status': [],
+  'api/status': ['base'],
   'api/ui': ['kubernetes', 'api/progress', 'api/status'],
   net: [...basics, 'api/invoker', 'files', 'host', 'trust'],
   'telemetry/metrics': [...basics, 'member'],
@@ -106,6 +106,8 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
 
 /** Entry points beside `index.ts`: code that a plain start does not load, and types that ship alone. */
 const OTHER_ENTRY_POINTS: ReadonlySet<string> = new Set([
+  // The status page loads nothing else of base/, which needs Node.js.
+  'base/wordings.js',
   'proto/json/index.js',
   'client/api.js',
   'server/embed/api.js',

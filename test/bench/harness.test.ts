@@ -30,9 +30,15 @@ await t.test('repeats only the runs that failed or are missing', async (t) => {
   const line = (contender: string, outcome: object): string =>
     `${JSON.stringify({ title: 'Replicas', round: 0, contender, ...outcome })}\n`
   writeFileSync(record, line('0', { figures: { recorded: 777 } }) + line('1', { error: 'killed' }))
-  matches(t, await bench('replicas', '--brief', '--counts=0,1,2', '--record', record), { code: 0, stdout: /recorded +\| 777 / })
+  matches(t, await bench('replicas', '--brief', '--counts=0,1,2', '--record', record), {
+    code: 0,
+    stdout: /recorded +\| 777 /,
+  })
   const added = readFileSync(record, 'utf8').trim().split('\n').slice(2)
-  t.same(added.map((run) => (JSON.parse(run) as { contender: string }).contender), ['1', '2'])
+  t.same(
+    added.map((run) => (JSON.parse(run) as { contender: string }).contender),
+    ['1', '2'],
+  )
 })
 
 await t.test('all prints the runs that its directory has', async (t) => {

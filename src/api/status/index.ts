@@ -13,11 +13,6 @@ export {
 } from './archiver-report.js'
 export { parseJournal } from './journal.js'
 export { type MemberProblem, QUOTA_WARNING_RATIO, memberProblem, problemsFrom, refusesWrites } from './problems.js'
-export {
-  type BackupState,
-  type ProblemsAndBackup,
-  backupLines,
-  clusterProblems,
-} from './summary.js'
+export { type BackupState, type ProblemsAndBackup, backupLines, clusterProblems } from './summary.js'
 export { type WitnessReport, isPairWithWitness, outlastsPartner, witnessTexts } from './witness.js'
 export { type Release, bytesText, durationText, versionText } from './words.js'

@@ -12,33 +12,27 @@ const listOf = (value: unknown): Fields[] => (Array.isArray(value) ? value.map(r
 export function parseJournal(value: unknown, clean: (text: string) => string = String) {
   const stringIn = (value: unknown): string => (typeof value === 'string' ? clean(value) : '')
   const stringsIn = (value: unknown): string[] => (Array.isArray(value) ? value.map(stringIn) : [])
-const memberOf = ({
-  id,
-  name,
-  peerUrls,
-  clientUrls,
-  isLearner,
-}: Fields) => ({
-  id: stringIn(id),
-  name: stringIn(name),
-  peerUrls: stringsIn(peerUrls),
-  clientUrls: stringsIn(clientUrls),
-  isLearner: isLearner === true,
-})
-const linkOf = (link: Fields) => {
-  const { id, name, urls, isEtcd, works, dialError, tunnelError, detour, dialsUs } = link
-  return {
+  const memberOf = ({ id, name, peerUrls, clientUrls, isLearner }: Fields) => ({
     id: stringIn(id),
     name: stringIn(name),
-    urls: stringsIn(urls),
-    isEtcd: isEtcd === true,
-    works: works === true,
-    dialsUs: dialsUs === true,
-    dialError: stringIn(dialError),
-    tunnelError: stringIn(tunnelError),
-    detour: stringIn(detour),
+    peerUrls: stringsIn(peerUrls),
+    clientUrls: stringsIn(clientUrls),
+    isLearner: isLearner === true,
+  })
+  const linkOf = (link: Fields) => {
+    const { id, name, urls, isEtcd, works, dialError, tunnelError, detour, dialsUs } = link
+    return {
+      id: stringIn(id),
+      name: stringIn(name),
+      urls: stringsIn(urls),
+      isEtcd: isEtcd === true,
+      works: works === true,
+      dialsUs: dialsUs === true,
+      dialError: stringIn(dialError),
+      tunnelError: stringIn(tunnelError),
+      detour: stringIn(detour),
+    }
   }
-}
   const { name, id, steps, waits, links, heldVersion, members, hasLeader, build } = recordOf(value)
   const { version, commit } = recordOf(build)
   const { certificates, unreadableCrls, leaderPriority, originMismatches, peerUrls, clusterId } = recordOf(value)

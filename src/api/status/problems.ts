@@ -5,6 +5,7 @@
 // and the status page can detect them for members that list no problems themselves. The other problems are detected in
 // the modules that they concern.
 
+import { WORDINGS } from '../../base/wordings.js'
 import { bytesText } from './words.js'
 
 export interface MemberProblem {
@@ -63,8 +64,8 @@ interface MemberFacts {
 export function problemsFrom(facts: MemberFacts, nowMs: number): MemberProblem[] {
   const { certificates = [], unreadableCrls = [], waits = [], sizeBytes = 0, quotaBytes = 0 } = facts
   const found = waits
-    .filter(({ task }) => task === 'accept writes')
-    .map(({ why }) => memberProblem(why.includes('NOSPACE') ? 'no-space' : 'no-memory', why))
+    .filter(({ task }) => task === WORDINGS.acceptWrites)
+    .map(({ why }) => memberProblem(why.includes(WORDINGS.noSpace) ? 'no-space' : 'no-memory', why))
   if (quotaBytes > 0 && sizeBytes >= quotaBytes * QUOTA_WARNING_RATIO) {
     const left = `${bytesText(Math.max(0, quotaBytes - sizeBytes))} of the quota of ${bytesText(quotaBytes)} left`
     found.push(memberProblem('quota-low', `${left}; delete keys, compact and defragment, or raise the quota`))

@@ -1,5 +1,6 @@
 // Combines the members' reports on their problems and on the backup, for `quorate status` and the status page.
 
+import { WORDINGS } from '../../base/wordings.js'
 import { isDismissed } from './archiver-report.js'
 import type { MemberProblem } from './problems.js'
 import { durationText } from './words.js'
@@ -69,7 +70,7 @@ export function clusterProblems(members: readonly (ProblemsAndBackup & { readonl
   const { problems = [], backup } = bestInformed(members) ?? {}
   // Hide warnings about dismissed archives. A member of 0.9.0 takes a dismissal for an ordinary report, and later warns
   // that the archiver is silent.
-  const dismissed = (backup?.archives ?? []).filter(isDismissed).map(({ id }) => `archive ${id} `)
+  const dismissed = (backup?.archives ?? []).filter(isDismissed).map(({ id }) => `${WORDINGS.archive} ${id} `)
   const ofBackup = problems.filter(isOfBackup).filter(({ text }) => !dismissed.some((words) => text.includes(words)))
   const all = [
     ...own.filter((problem) => !isOfBackup(problem)),

@@ -1,11 +1,6 @@
 // Reads the problems, actions, broken links and build of each member that the browser reaches, from `quorate/journal`.
 
-import {
-  type ProblemsAndBackup,
-  type WitnessReport,
-  parseJournal,
-  problemsFrom,
-} from '../status/index.js'
+import { type ProblemsAndBackup, type WitnessReport, parseJournal, problemsFrom } from '../status/index.js'
 import { fetchText, isReachable } from './gateway.js'
 import type { Release } from './words.js'
 
@@ -76,13 +71,22 @@ export function eventHistoryOf(page: unknown): MemberEventHistory {
     build,
     links: links
       .filter(({ dialError }) => dialError !== '')
-      .map(({ id, name, urls, dialError, works }) => ({ from: member, to: name || id, toId: id, urls: urls.join(', '), error: dialError, works })),
+      .map(({ id, name, urls, dialError, works }) => ({
+        from: member,
+        to: name || id,
+        toId: id,
+        urls: urls.join(', '),
+        error: dialError,
+        works,
+      })),
     heldVersion,
     steps: steps.map(({ time, step, fields }) => ({
       atMs: Date.parse(time),
       member,
       text: step,
-      details: Object.entries(fields).map((field) => field.join(' ')).join(', '),
+      details: Object.entries(fields)
+        .map((field) => field.join(' '))
+        .join(', '),
     })),
     waits: waits.map(({ since, task, why }) => ({ sinceMs: Date.parse(since), member, task, why })),
   }

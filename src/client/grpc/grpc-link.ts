@@ -1,6 +1,6 @@
 // Link to an etcd server over gRPC.
 
-import { isTlsDowngrade, parseEndpoint } from '../../base/index.js'
+import { isTlsDowngrade, parseEndpoint, WORDINGS } from '../../base/index.js'
 import { type Clock, Code } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import type { ClientEvent } from '../api.js'
@@ -203,7 +203,7 @@ export class GrpcLink implements Link {
   /** Keeps passwords and tokens from a learned endpoint without TLS. Throws `NotSent`, so that another one is tried. */
   #withholdSecrets(request?: unknown, options?: LinkOptions): void {
     if (this.#losesTls && (this.#hasUser || options?.headers.token !== undefined || hasPassword(request)))
-      throw new NotSent(`no connection to ${this.endpoint}: ${CREDENTIALS_WITHHELD_MESSAGE}`)
+      throw new NotSent(`${WORDINGS.noConnection} ${this.endpoint}: ${CREDENTIALS_WITHHELD_MESSAGE}`)
   }
 
   /** @throws NotSent */
@@ -214,12 +214,15 @@ export class GrpcLink implements Link {
   }
 
   #noAnswer(): NotSent {
-    return new NotSent(`no connection to ${this.endpoint}: no answer`)
+    return new NotSent(`${WORDINGS.noConnection} ${this.endpoint}: ${WORDINGS.noAnswer}`)
   }
 
   #notConnected(details: string): NotSent {
     const reason = reasonIn(details)
-    return new NotSent(`no connection to ${this.endpoint}: ${this.#explain?.(reason) ?? reason}`, LASTING.test(reason))
+    return new NotSent(
+      `${WORDINGS.noConnection} ${this.endpoint}: ${this.#explain?.(reason) ?? reason}`,
+      LASTING.test(reason),
+    )
   }
 
   #failureOf(error: unknown): unknown {

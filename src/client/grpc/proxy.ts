@@ -2,7 +2,7 @@
 // (golang.org/x/net/http/httpproxy), so that the same variables mean the same to etcdctl and to us.
 
 import type { Socket } from 'node:net'
-import { type ClientEndpoint, ipBytes } from '../../base/index.js'
+import { type ClientEndpoint, ipBytes, WORDINGS } from '../../base/index.js'
 
 /** Returns the proxy for the server at `url`; undefined if it is dialed directly. */
 export const proxyFor = (url: string, env: NodeJS.ProcessEnv = process.env): URL | undefined => {
@@ -48,8 +48,8 @@ export const openTunnel = (socket: Socket, { host, username, password }: URL, ta
       end()
     }
     const onError = (error: Error): void => end(error.message)
-    const onClose = (): void => end('it closed the connection')
-    const onTimeout = (): void => end('no answer')
+    const onClose = (): void => end(WORDINGS.proxyClosed)
+    const onTimeout = (): void => end(WORDINGS.noAnswer)
     socket.on('data', onData).once('error', onError).once('close', onClose).once('timeout', onTimeout)
     socket.setTimeout(CONNECT_MS)
     const user = `${username}:${password}`.replace(/%([\da-f]{2})/gi, (_, hex: string) =>

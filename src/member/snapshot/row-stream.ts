@@ -17,7 +17,18 @@
 // Rows come bucket by bucket, each in key order.
 
 import { crc32c } from '@node-rs/crc32'
-import { type ClusterId, EMPTY_BYTES, type Index, type Term, clusterId, index, putVarint, term, poison, readVarint } from '../../base/index.js'
+import {
+  type ClusterId,
+  EMPTY_BYTES,
+  type Index,
+  type Term,
+  clusterId,
+  index,
+  putVarint,
+  term,
+  poison,
+  readVarint,
+} from '../../base/index.js'
 import { type BackendView, type Bucket, BUCKETS } from '../../env/index.js'
 
 export interface RowStreamHeader {

@@ -1,9 +1,10 @@
 // Explains why a member could not be reached, with Go's texts: operators and tools search the log for them.
 
+import { WORDINGS } from '../../base/index.js'
 import { type TlsError, alertOf, alertText, opensslErrorText } from '../tls/handshake-text.js'
 
 const SYSTEM: Readonly<Record<string, string>> = {
-  ECONNREFUSED: 'connect: connection refused',
+  ECONNREFUSED: `connect: ${WORDINGS.connectionRefused}`,
   EHOSTUNREACH: 'connect: no route to host',
   ENETUNREACH: 'connect: network is unreachable',
   ETIMEDOUT: 'connect: connection timed out',

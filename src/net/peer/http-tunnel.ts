@@ -13,7 +13,7 @@ import { randomUUID } from 'node:crypto'
 import { type Agent, type ClientRequest, type IncomingMessage, type ServerResponse, get as plainGet } from 'node:http'
 import { type RequestOptions, get as secureGet } from 'node:https'
 import { type Socket, isIP } from 'node:net'
-import { memberAddress } from '../../base/index.js'
+import { memberAddress, WORDINGS } from '../../base/index.js'
 import type { Clock, Timer } from '../../env/index.js'
 import { type HttpOptions, type HttpResponse, plainAgent, requestMember, secureAgent } from '../http-client.js'
 import { ONLY_HTTP1 } from '../http2/index.js'
@@ -35,7 +35,7 @@ const OCTETS = 'application/octet-stream'
 
 const BYPASS = 'let the proxy forward TCP, or advertise a URL that bypasses it'
 
-const tunnelFailure = (cause: string, reason: string): string => `${cause}, and the tunnel through it failed: ${reason}`
+const tunnelFailure = (cause: string, reason: string): string => `${cause}, and ${WORDINGS.tunnelFailed}: ${reason}`
 
 /** Returns the error text for a tunnel that timed out. `cause` says why the tunnel was used. */
 export const tunnelTimeoutText = (cause = ONLY_HTTP1): string =>

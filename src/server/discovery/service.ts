@@ -1,6 +1,6 @@
 // Reads and writes the keys of the cluster that serves as discovery service, through the member that responds first.
 
-import { EMPTY_BYTES, errorText, prefixEndBytes } from '../../base/index.js'
+import { EMPTY_BYTES, errorText, prefixEndBytes, WORDINGS } from '../../base/index.js'
 import { Endpoints, type Link, hasCode } from '../../client/index.js'
 import type { Clock } from '../../env/index.js'
 import { etcdserverpb, messageOf, mvccpb } from '../../proto/index.js'
@@ -124,7 +124,9 @@ export class RemoteDiscoveryService implements DiscoveryService {
 /** Rethrows an error in etcd's words, in which a failed connection is "context deadline exceeded". */
 const rethrow = (error: unknown): never => {
   const text = errorText(error)
-  throw new Error(text.startsWith('no connection to ') ? `context deadline exceeded (${text})` : text, { cause: error })
+  throw new Error(text.startsWith(WORDINGS.noConnection) ? `context deadline exceeded (${text})` : text, {
+    cause: error,
+  })
 }
 
 const entryOf = (bytes: Uint8Array): DiscoveryEntry => {

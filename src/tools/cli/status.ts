@@ -27,7 +27,7 @@ import { clientUrlsOf, isReachedByPeers } from './common/member-urls.js'
 import {
   WRONG_MEMBER_MESSAGE,
   callMemberAt,
-  isWrongAddress,
+  type MemberFailure,
   membersOf,
   statusOf,
   statusOfMember,
@@ -39,7 +39,6 @@ import { etcdQuestions, reasonsNotToMix } from './common/status-older-etcd.js'
 import { reasonsNotToReplace } from './common/status-replacing.js'
 import { type ClusterState, type MemberState, HEALTH_UNKNOWN_PREFIX, statusText } from './common/status-text.js'
 import { tlsAdvice } from './common/status-tls.js'
-import { blamesCertificate, suspectsTls } from './common/tls-mistakes.js'
 
 const command: Subcommand = {
   usage: '[flags]',
@@ -87,7 +86,7 @@ type ListedMember = Pick<etcdserverpb.Member, 'id' | 'name' | 'isLearner'> & {
 }
 
 /** Result of querying one member. */
-interface Probe {
+interface Probe extends Partial<Pick<MemberFailure, 'isOtherMember' | 'isWrongAddress'>> {
   /** URLs that were tried, and the settings for them. */
   readonly urls: readonly string[]
   readonly options: CliConnectionOptions
@@ -136,8 +135,8 @@ class Survey {
     )
     // A member that does not answer still counts as running if its peers report a working link. It may have just
     // frozen, so wait until they would have noticed, and ask them again.
-    const mayBeFrozen = ({ isSilent, eventHistory, reason }: Probe): boolean =>
-      isSilent && !eventHistory && !isWrongAddress(reason)
+    const mayBeFrozen = ({ isSilent, eventHistory, isWrongAddress }: Probe): boolean =>
+      isSilent && !eventHistory && isWrongAddress !== true
     if (probes.some((probe, i) => mayBeFrozen(probe) && isLinked(members[i]!, probes))) {
       await delay(Math.max(0, beganMs + LINK_TIMEOUT_MS - performance.now()))
       probes = await Promise.all(probes.map((probe) => this.#withNewLinks(probe)))
@@ -238,8 +237,7 @@ class Survey {
       isVoter: !member.isLearner,
       isLeader: state.role === 'leader',
       hasCaughtUp: standing.hasCaughtUp,
-      answers:
-        links !== undefined || (!isSilent && state.health !== 'new' && !probe.reason.startsWith('another member')),
+      answers: links !== undefined || (!isSilent && state.health !== 'new' && probe.isOtherMember !== true),
       reachesLeader: isAsked && (await read()).kind === 'ok',
     }
   }
@@ -265,25 +263,30 @@ class Survey {
     const tried = { urls: endpoints, options }
     if (answer.kind === 'ok')
       return { ...tried, status: answer.value, endpoint: answer.endpoint, reason: '', isSilent: false, eventHistory }
-    const isOther = answer.reason.startsWith('another member')
     const failed = {
       ...tried,
       status: undefined,
       endpoint: undefined,
       ...answer,
-      isSilent: answer.isSilent && !blamesCertificate(answer.reason),
-      eventHistory: isOther ? undefined : eventHistory,
+      isSilent: answer.isSilent && !answer.blamesCertificate,
+      eventHistory: answer.isOtherMember ? undefined : eventHistory,
     }
-    if (id === undefined && eventHistory === undefined && suspectsTls(answer.reason)) {
+    if (id === undefined && eventHistory === undefined && answer.suspectsTls) {
       const advice = await tlsAdvice(endpoints[0]!, options.tls !== undefined, this.#timeoutMs)
-      if (advice !== undefined) return { ...failed, reason: advice, wantsTls: true }
+      if (advice !== undefined) return { ...failed, reason: advice, wantsTls: true, isWrongAddress: false }
     }
     const isAnonymous = id !== undefined && this.#servers.isAnonymous && answer.reason.includes('user name is empty')
     // A login needs a write, so with a stalled disk the Status call hangs. /health needs no login, and names the stall.
     const mayBeStalled = options.user !== undefined && failed.isSilent && failed.eventHistory?.hasLeader === true
     if (!isAnonymous && !mayBeStalled) return failed
     if (id !== undefined && eventHistory !== undefined && eventHistory.id !== hexId(id))
-      return { ...failed, reason: WRONG_MEMBER_MESSAGE, eventHistory: undefined }
+      return {
+        ...failed,
+        reason: WRONG_MEMBER_MESSAGE,
+        isOtherMember: true,
+        isWrongAddress: true,
+        eventHistory: undefined,
+      }
     const checks = await Promise.all(endpoints.map((endpoint) => healthAt(endpoint, options.tls, this.#timeoutMs)))
     const stall = findDiskStall(checks.map(({ reason }) => reason))
     if (stall !== undefined) return { ...failed, reason: stall }

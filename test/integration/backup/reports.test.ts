@@ -1,7 +1,7 @@
 // The archiver's report on its way to the other members and to `quorate status`.
 import { join } from 'node:path'
 import t from 'tap'
-import { REPORT_HEADER, parseProblemsAndBackup, reportText } from '#src/api/status/index.js'
+import { REPORT_HEADER, parseJournal, reportText } from '#src/api/status/index.js'
 import { systemClock } from '#src/host/index.js'
 import { messageOf, quoratepeer } from '#src/proto/index.js'
 import { callMemberAt } from '#src/tools/cli/common/members.js'
@@ -20,12 +20,12 @@ t.test('a member that the archiver does not follow knows the archive, but not it
   const args = ['backup', 'run', `--endpoints=${m1!.endpoint}`, `--to=${join(workbench.directory(), 'private')}`]
   const archiver = workbench.spawn(process.execPath, [PROGRAM, ...args])
   await waitFor('a healthy report', async () => {
-    const { backup } = parseProblemsAndBackup(await journalAt(m2!.clientUrl))
+    const { backup } = parseJournal(await journalAt(m2!.clientUrl))
     return backup?.archives[0]?.reasons.length === 0 && backup.snapshotAgeSeconds !== undefined
   })
   const journal = await journalAt(m2!.clientUrl)
   t.notMatch(JSON.stringify(journal), /private/)
-  t.match(archiver.stderr, containing(parseProblemsAndBackup(journal).backup!.archives[0]!.id))
+  t.match(archiver.stderr, containing(parseJournal(journal).backup!.archives[0]!.id))
   const status = ['status', '--dial-timeout=10s', '--command-timeout=60s', `--endpoints=${m2!.endpoint}`]
   matches(t, await quorateCommand(workbench, status), {
     code: 0,
@@ -50,7 +50,7 @@ t.test('the command in the warning about a silent archiver dismisses it, for roo
     matches(t, told, { kind: 'ok' })
   }
   const problemsAt = async ({ clientUrl }: typeof m1) =>
-    parseProblemsAndBackup(await journalAt(clientUrl)).problems!.filter(({ name }) => name.startsWith('backup-'))
+    parseJournal(await journalAt(clientUrl)).problems!.filter(({ name }) => name.startsWith('backup-'))
   await tell('0123abcd', 3_600_000)
   for (const name of ['root', 'app']) await m1.client.call('Auth/UserAdd', { name, password: 'pass' })
   await m1.client.call('Auth/UserGrantRole', { user: 'root', role: 'root' })
@@ -85,7 +85,7 @@ t.test('a restarted archiver catches up without waiting for a long --sync-interv
     await fetch(`${server.url}/v3/kv/put`, { method: 'POST', body: '{"key":"aw=="}' })
     const archiver = workbench.spawn(process.execPath, [PROGRAM, 'backup', 'run', ...flags])
     await waitFor(`the ${run} run to catch up`, async () => {
-      const archive = parseProblemsAndBackup(await journalAt(server.url)).backup?.archives[0]
+      const archive = parseJournal(await journalAt(server.url)).backup?.archives[0]
       return archive?.reasons.length === 0 && archive.lagSeconds !== undefined
     })
     t.equal((await archiver.terminate()).signal, 'SIGTERM')

@@ -92,7 +92,8 @@ export const parseJournalResponse = (value: unknown): JournalResponse => parseJo
  */
 export const membersInJournal = ({ id, name, links, members }: JournalResponse): readonly ReportedMember[] => {
   const linked = links === undefined ? [] : [{ id, name, urls: [] }, ...links]
-  const all = members ?? linked.map(({ id, name, urls }) => ({ id, name, peerUrls: urls, clientUrls: [], isLearner: false }))
+  const all =
+    members ?? linked.map(({ id, name, urls }) => ({ id, name, peerUrls: urls, clientUrls: [], isLearner: false }))
   return all.filter(({ id }) => /^[0-9a-f]{1,16}$/.test(id))
 }
 

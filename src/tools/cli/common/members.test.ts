@@ -1,10 +1,13 @@
 import { once } from 'node:events'
+import { createServer as createHttp2Server } from 'node:http2'
 import { type AddressInfo, createServer } from 'node:net'
 import t from 'tap'
 import { FAR_MS } from '#support/env.js'
 import { lacks } from '#support/host/platform.js'
+import { matches } from '#support/match.js'
+import type { Endpoint } from '../../../client/index.js'
 import { systemClock } from '../../../host/index.js'
-import { WRONG_MEMBER_MESSAGE, callMemberAt, isWrongAddress, statusOf } from './members.js'
+import { WRONG_MEMBER_MESSAGE, callMemberAt, statusOf, statusOfMember } from './members.js'
 
 const isWrong = async (urls: string, timeoutMs = FAR_MS): Promise<boolean | undefined> => {
   const response = await callMemberAt(
@@ -13,7 +16,7 @@ const isWrong = async (urls: string, timeoutMs = FAR_MS): Promise<boolean | unde
     timeoutMs,
     statusOf,
   )
-  return response.kind === 'failed' ? isWrongAddress(response.reason) : undefined
+  return response.kind === 'failed' ? response.isWrongAddress : undefined
 }
 
 t.test('tells an address that does not lead to a member from a silent member', async (t) => {
@@ -26,7 +29,18 @@ t.test('tells an address that does not lead to a member from a silent member', a
   const unknown = `${'a'.repeat(64)}:2379`
   t.equal(await isWrong(unknown), true)
   for (const urls of [`${frozen},${unknown}`, `${unknown},${frozen}`]) t.equal(await isWrong(urls, 500), false, urls)
-  t.ok(isWrongAddress(WRONG_MEMBER_MESSAGE))
+})
+
+t.test('an answer of another member shows a wrong address', async (t) => {
+  const server = createHttp2Server()
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  t.teardown(() => void server.close())
+  const other = { unary: async () => ({ header: { memberId: 2n } }) } as unknown as Endpoint
+  const urls = [`127.0.0.1:${(server.address() as AddressInfo).port}`]
+  const response = await callMemberAt(urls, { clock: systemClock, dialTimeoutMs: FAR_MS }, FAR_MS, () =>
+    statusOfMember(1n)(other),
+  )
+  matches(t, response, { reason: WRONG_MEMBER_MESSAGE, isOtherMember: true, isWrongAddress: true })
 })
 
 t.test('a forwarder that drops its connections leads to no member', async (t) => {

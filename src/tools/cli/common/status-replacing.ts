@@ -4,6 +4,7 @@
 // others have a quorum without it, and no link depends on connections that it opens. A link that only one side can dial
 // is healthy, but fails this check: members that are replaced later, with the same settings, will fail alike.
 
+import { WORDINGS } from '../../../base/index.js'
 import { ConnectivityGraph, type MemberConnectivity } from './status-links.js'
 
 /** Returns the reasons against replacing the member with this name or ID, each with its remedy. */
@@ -34,7 +35,7 @@ export function reasonsNotToReplace(members: readonly MemberConnectivity[], name
 function remedyOf(from: string, error: string): string {
   if (/\b(?:tls|x509): /.test(error)) return '; check the peer certificates and --peer-trusted-ca-file of both'
   // The error text of a failed tunnel already includes a remedy.
-  if (error.includes('the tunnel through it failed')) return ''
+  if (error.includes(WORDINGS.tunnelFailed)) return ''
   if (/\blookup |no such host/.test(error)) return `; let ${from} resolve the name, or run "etcdctl member update"`
   return '; check that it runs, and the firewall or proxy, or correct the URL with "etcdctl member update"'
 }
