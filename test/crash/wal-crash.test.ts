@@ -481,7 +481,7 @@ t.test('large entries are written without a copy, and a crash at any step leaves
     index: index(i + 1),
     data: Buffer.alloc(size, i + 1),
   }))
-  const written = new Set<Uint8Array>()
+  const written = new Set<ArrayBufferLike>()
   for (let crashAt = 1, isAcknowledged = false; !isAcknowledged; crashAt++) {
     const random = seededRandom(crashAt)
     const fs = new SimFileSystem({ random })
@@ -490,7 +490,7 @@ t.test('large entries are written without a copy, and a crash at any step leaves
     const open: FileSystem['open'] = async (...args) => {
       const file = await fs.open(...args)
       const write = file.write.bind(file)
-      file.write = (bytes, position) => written.add(bytes) && write(bytes, position)
+      file.write = (bytes, position) => written.add(bytes.buffer) && write(bytes, position)
       return file
     }
     try {
@@ -509,7 +509,7 @@ t.test('large entries are written without a copy, and a crash at any step leaves
     if (isAcknowledged) t.equal(found.length, entries.length)
   }
   t.same(
-    entries.map(({ data }) => written.has(data)),
+    entries.map(({ data }) => written.has(data.buffer)),
     [false, true, false, true],
   )
 })

@@ -64,6 +64,13 @@ export class RecordBuffer {
     return paddingOf(recordSize)
   }
 
+  /** Adds the first bytes of the data whose head was just added. */
+  addData(bytes: Uint8Array): void {
+    this.#reserve(bytes.length)
+    this.#bytes.set(bytes, this.#length)
+    this.#length += bytes.length
+  }
+
   addPadding(size: number): void {
     this.#bytes.fill(0, this.#length, (this.#length += size))
   }

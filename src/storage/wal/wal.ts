@@ -53,7 +53,7 @@ import {
   snapFileName,
 } from '../snap/snap-directory.js'
 import type { EntrySpans } from './entry-spans.js'
-import { RecordType } from './frame.js'
+import { RecordType, SECTOR_SIZE } from './frame.js'
 import { encodeSnapshotRecord, isEmptyHardState } from '../format/messages.js'
 import { NextSegment } from './next-segment.js'
 import { RecordBuffer } from './record-buffer.js'
@@ -485,11 +485,16 @@ export class Wal implements LogStorage {
   async #writeUncopied(entry: LogEntry): Promise<void> {
     this.#noteEntry(entry)
     const padding = this.#records.addEntryHead(entry)
+    // End the first write at a sector's end. A crash could otherwise keep the sector with the head but without the start
+    // of the data. Recovery knows a torn record only by a whole sector of zeros, and would report corruption.
+    const copiedBytes = SECTOR_SIZE - ((this.#flushedTo + this.#records.length) % SECTOR_SIZE)
+    const rest = entry.data.subarray(copiedBytes)
+    this.#records.addData(entry.data.subarray(0, copiedBytes))
     await this.#writePiece()
-    await this.#file.write(entry.data, this.#flushedTo)
+    await this.#file.write(rest, this.#flushedTo)
     invariant(this.#records.length === 0, 'a record was added within the one of entry %', entry.index)
-    this.#flushedTo += entry.data.length
-    this.#bytesSinceSync += entry.data.length
+    this.#flushedTo += rest.length
+    this.#bytesSinceSync += rest.length
     this.#records.addPadding(padding)
   }
 
