@@ -30,17 +30,15 @@ t.test('each class that the edge reaches through `MemberApi` marks its exception
   // The types of properties and results, and theirs in turn. Those of parameters are implemented by the edge itself.
   const reached = new Set(['MemberApi'])
   for (const name of reached) for (const type of matchesIn(bodyOf(name), /: (\w+)$/gm)) reached.add(type)
-  // An asynchronous method rejects instead of throwing, so the mark would not change it.
-  const canThrow = (name: string): boolean => /\): (?!Promise<)/.test(bodyOf(name))
-  const called = classesIn('member').filter(({ implemented }) =>
-    implemented.some((name) => reached.has(name) && canThrow(name)),
-  )
-  for (const { name, isMarked } of called) t.ok(isMarked, name)
-  for (const name of [...reached].filter(canThrow))
-    t.ok(
-      called.some(({ implemented }) => implemented.includes(name)),
-      `the class behind ${name} is found`,
-    )
+  // The class behind this one needs no mark: all its methods are asynchronous, and so reject instead of throwing.
+  t.notMatch(bodyOf('DowngradeApi'), /\): (?!Promise<)/)
+  reached.delete('DowngradeApi')
+  const classes = classesIn('member')
+  for (const type of [...reached].filter((name) => bodyOf(name).includes('('))) {
+    const behind = classes.filter(({ implemented }) => implemented.includes(type))
+    t.ok(behind.length > 0, `the class behind ${type} is found`)
+    for (const { name, isMarked } of behind) t.ok(isMarked, name)
+  }
   t.ok(reached.has('WatchRequests'))
 })
 

@@ -474,7 +474,7 @@ t.test('adopts the leases, keys and order of another lessor in place of its own'
   next.attach(id(6), key('both'))
 
   lessor.adopt(next)
-  t.strictSame([...lessor.ids()], [id(5), id(6), id(7)])
+  t.strictSame(resultOf(lessor.listSteps()), [id(5), id(6), id(7)])
   t.strictSame([lessor.leaseOf(key('old')), lessor.leaseOf(key('both'))], [id(0), id(6)])
   t.strictSame([...lessor.keysOf(id(6))], [key('both')])
   lessor.grant(id(1), 10, 0, rows)
