@@ -528,14 +528,14 @@ export class Wal implements LogStorage {
     await saveSnapFile(this.#fs, this.#snapDirectory, snapshot)
     this.#records.addRaw(RecordType.snapshot, encodeSnapshotRecord(snapshot))
     await this.#writeDurably(afterPieces)
-    invariant(this.#isSynced, 'snapshot % is committed before its record is durable', snapshot.index)
+    invariant(this.#isSynced(), 'snapshot % is committed before its record is durable', snapshot.index)
     this.#lastIndex = snapshot.index
     this.#hardState = { ...(hardState ?? this.#hardState), commit: snapshot.index }
     this.#records.addHardState(this.#hardState)
   }
 
-  /** Whether all records of the current segment are durable, apart from the last sync mark. */
-  get #isSynced(): boolean {
+  /** Reports whether all records of the current segment are durable, apart from the last sync mark. */
+  #isSynced(): boolean {
     return this.#syncedTo === this.#flushedTo && this.#records.length === this.#markBytes
   }
 
@@ -609,7 +609,7 @@ export class Wal implements LogStorage {
     const index = this.#lastIndex + 1
     const name = segmentName(sequence, index)
     const path = `${this.#directory}/${name}`
-    invariant(this.#isSynced, 'segment % gets its name before its first records are durable', sequence)
+    invariant(this.#isSynced(), 'segment % gets its name before its first records are durable', sequence)
     await this.#fs.rename(next.path, path)
     await this.#fs.syncDirectory(this.#directory)
     // Lock only after the rename, because on some systems a lock file is named after the segment. Until then, the locks
