@@ -4,7 +4,7 @@ import { errorCode, errorText } from '../../base/index.js'
 import { getFromMember } from '../../net/index.js'
 import type { Certificates } from './certificates.js'
 import type { Log } from './log.js'
-import { type Address, clientUrlOf } from './topology.js'
+import { type Address, clientUrlOf, peerUrlOf } from './topology.js'
 
 const PROBE_MS = 2000
 /** Time before a wait is first reported. Shorter waits are normal when instances start together. */
@@ -13,6 +13,10 @@ const REPEAT_MS = 30_000
 /** Errors that suggest that a member distrusts our certificate: it closes the connection right after the handshake. */
 const REFUSED_US = /^(?:ECONNRESET|EPIPE|ERR_SSL_.*ALERT.*)$/
 const UNKNOWN_CA = /unknown authority|unable to (?:verify|get)|self-signed/
+
+/** The leader does not promote a new member while that needs the vote of one that is down. */
+const NEEDS_ABSENT = /must be connected for/
+const REMOVE_FIRST = 'if one of these is gone for good, remove it first, with `quorate member remove ID`'
 
 const NOT_READY = 'is not ready'
 export const OTHER_SECRET = 'has another secret'
@@ -25,14 +29,20 @@ export async function probeReadiness(
   address: Omit<Address, 'name'>,
   { ca, client }: Certificates,
 ): Promise<ReadinessProblem> {
+  const get = (url: string, path: string) => getFromMember(url, path, PROBE_MS, { ca, ...client })
   try {
-    const { status } = await getFromMember(clientUrlOf(address), '/readyz', PROBE_MS, { ca, ...client })
+    const { status } = await get(clientUrlOf(address), '/readyz')
     return status === 200 ? undefined : NOT_READY
   } catch (error) {
     if (UNKNOWN_CA.test(errorText(error))) return OTHER_SECRET
     if (REFUSED_US.test(errorCode(error) ?? ''))
       return 'closes the connection; it may lack the first secret of this instance'
-    return `is not reachable (${errorText(error)})`
+    // Without a quorum, `/readyz` takes longer than the probe, and a member that has just started responds only to its
+    // peers. Calling it unreachable would send the reader to the firewall.
+    return Promise.any([clientUrlOf(address), peerUrlOf(address)].map((url) => get(url, '/version'))).then(
+      () => NOT_READY,
+      () => `is not reachable (${errorText(error)})`,
+    )
   }
 }
 
@@ -67,7 +77,8 @@ export class WaitReport {
     const missing = peers.flatMap(({ name }, i) =>
       (problems[i] ?? NOT_READY) === NOT_READY ? [] : `${name} ${problems[i]}`,
     )
-    const reason = missing.join('; ') || (waitsFor ?? 'the members are starting, or have no quorum')
+    const blocked = waitsFor !== undefined && NEEDS_ABSENT.test(waitsFor) ? [waitsFor, REMOVE_FIRST] : []
+    const reason = [...missing, ...blocked].join('; ') || (waitsFor ?? 'the members are starting, or have no quorum')
     if (reason === this.#last && nowMs - this.#lastMs < REPEAT_MS) return
     this.#last = reason
     this.#lastMs = nowMs
