@@ -54,9 +54,10 @@ export {
   parseSocketUrl,
   parseUrl,
 } from './url.js'
-export { putVarint, varintSize } from './varint.js'
+export { putVarint, readVarint, varintSize } from './varint.js'
 export { TokenBucket } from './token-bucket.js'
 export { embeddedFiles } from './embedded-files.js'
 export { splitBytes } from './pieces.js'
 export { combineCrc } from './crc-combine.js'
 export { type S3Location, parseS3Url } from './s3-url.js'
+export { WORDINGS } from './wordings.js'

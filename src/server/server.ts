@@ -1,8 +1,7 @@
-// One complete server: opens its parts in order, and closes them in reverse. Apart from main.ts, src/server is the only
-// place that knows all other modules.
+// One complete server: opens its parts in order, and closes them in reverse.
 
 import { FIRST_AUTH_REVISION } from '../core/auth/index.js'
-import { type MemberId, hexId, parseS3Url } from '../base/index.js'
+import { type MemberId, hexId, parseS3Url, WORDINGS } from '../base/index.js'
 import type { WitnessStore } from '../env/index.js'
 import type { LocalChannel } from '../api/invoker/index.js'
 import { SERVER_VERSION, type ServerConfig, urlTexts } from './config/index.js'
@@ -10,8 +9,9 @@ import { type HealthSource, type MonitoringDeps, createMetricsHandler } from '..
 import { problemsFrom } from '../api/status/index.js'
 import type { Audit } from '../telemetry/audit/index.js'
 import type { Tracing } from '../telemetry/tracing/index.js'
-import { bootstrapMember, findMembers, openDataDir, serveWhileWaiting } from './wiring/bootstrap.js'
+import { findMembers, openDataDir, serveWhileWaiting } from './wiring/bootstrap.js'
 import { CertificateExpiry } from './ports/certificate-expiry.js'
+import { ClusterChoice } from './wiring/cluster-choice.js'
 import { serveClients } from './wiring/clients.js'
 import type { ServerEnvironment } from './environment.js'
 import { readRootPassword } from './auth/password-file.js'
@@ -107,8 +107,10 @@ export class Server {
     resources.use(login.tokens)
     const context = { ...early, config, dial, tracing, audit, limits, witnessStore }
 
-    const data = await bootstrapMember(context, () => this.#wiring?.member.noteRows())
-    const wiring = await MemberWiring.create(context, data, login, this)
+    const choice = new ClusterChoice(context)
+    choice.servePages()
+    const data = await choice.openData(() => this.#wiring?.member.noteRows())
+    const wiring = await MemberWiring.create(context, data, choice, login, this)
     this.#wiring = wiring
     // A member that cannot dial its peers may never become ready. Serve monitoring on the client port then, so that
     // `quorate status` can show the cause. In a new cluster, a refused connection only means that a peer has not
@@ -116,8 +118,10 @@ export class Server {
     const lateMs = wiring.member.cluster.firstContact.isBlank ? Infinity : env.clock.monotonicMs() + LEADERLESS_MS
     const dialCheck = env.clock.every(DIAL_CHECK_MS, () => {
       const { hasLeader, links = [] } = wiring.links
-      const harmless = env.clock.monotonicMs() < lateMs ? /^$|connection refused$/ : /^$/
-      if (hasLeader === true || links.every(({ dialError }) => harmless.test(dialError))) return
+      const isEarly = env.clock.monotonicMs() < lateMs
+      const isHarmless = (error: string): boolean =>
+        error === '' || (isEarly && error.endsWith(WORDINGS.connectionRefused))
+      if (hasLeader === true || links.every(({ dialError }) => isHarmless(dialError))) return
       dialCheck.cancel()
       serveWhileWaiting(config, context)
     })

@@ -14,7 +14,10 @@ import {
   type LogSnapshot,
 } from '#src/env/index.js'
 import { createWal, hasWal, openWal, type Wal, type WalOptions } from '#src/storage/index.js'
+import { Cipher } from '#src/storage/encryption/cipher.js'
+import { testKey } from '#support/storage/encryption.js'
 import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
+import { thresholdsDrawnIn } from './thresholds.js'
 
 t.setTimeout(0)
 
@@ -314,15 +317,36 @@ const live = async (
   return problem
 }
 
+const changed = (fs: FileSystem, changes: Partial<FileSystem>): FileSystem => ({
+  makeDirectory: (path) => fs.makeDirectory(path),
+  list: (path) => fs.list(path),
+  exists: (path) => fs.exists(path),
+  touchNow: (path) => fs.touchNow(path),
+  readFile: (path) => fs.readFile(path),
+  readOperatorFile: (path, bytesMax) => fs.readOperatorFile(path, bytesMax),
+  open: (path, how) => fs.open(path, how),
+  rename: (from, to) => fs.rename(from, to),
+  remove: (path) => fs.remove(path),
+  removeTree: (path) => fs.removeTree(path),
+  copy: (from, to) => fs.copy(from, to),
+  syncDirectory: (path) => fs.syncDirectory(path),
+  lock: (path) => fs.lock(path),
+  ...changes,
+})
+
+const ENCRYPTED = { disk: (fs: FileSystem) => changed(fs, { sealer: new Cipher([testKey('a')]) }) }
+
 t.test('after a crash at any operation the log has every acknowledged entry and no others', async (t) => {
   const fixed = 320
   const problems: string[] = []
+  const drawThresholds = thresholdsDrawnIn(t)
   let installs = 0
   for (const seed of seedsToRun(fixed)) {
+    drawThresholds(seed)
     let problem: string | undefined
     const expected = new Expectation()
     try {
-      problem = await live(seed, expected)
+      problem = await live(seed, expected, seed % 4 === 0 ? ENCRYPTED : {})
     } catch (error) {
       problem = error instanceof Error ? error.stack : String(error)
     }
@@ -384,23 +408,6 @@ const MISTAKES: Readonly<Record<string, Parameters<typeof live>[2]>> = {
   },
 }
 
-const changed = (fs: FileSystem, changes: Partial<FileSystem>): FileSystem => ({
-  makeDirectory: (path) => fs.makeDirectory(path),
-  list: (path) => fs.list(path),
-  exists: (path) => fs.exists(path),
-  touchNow: (path) => fs.touchNow(path),
-  readFile: (path) => fs.readFile(path),
-  readOperatorFile: (path, bytesMax) => fs.readOperatorFile(path, bytesMax),
-  open: (path, how) => fs.open(path, how),
-  rename: (from, to) => fs.rename(from, to),
-  remove: (path) => fs.remove(path),
-  removeTree: (path) => fs.removeTree(path),
-  copy: (from, to) => fs.copy(from, to),
-  syncDirectory: (path) => fs.syncDirectory(path),
-  lock: (path) => fs.lock(path),
-  ...changes,
-})
-
 t.test('finds planted bugs around a snapshot', async (t) => {
   for (const [name, plants] of Object.entries(MISTAKES)) {
     let found: string | undefined
@@ -421,8 +428,10 @@ t.test('finds planted bugs around a snapshot', async (t) => {
 t.test(
   'after a failed write or sync all waiting and later calls fail, and earlier acknowledged entries stay',
   async (t) => {
+    const drawThresholds = thresholdsDrawnIn(t)
     let failed = 0
     for (let seed = 1; seed <= 400; seed++) {
+      drawThresholds(seed)
       const random = seededRandom(seed)
       const fs = new SimFileSystem({ random })
       const expected = new Expectation()
@@ -472,7 +481,7 @@ t.test('large entries are written without a copy, and a crash at any step leaves
     index: index(i + 1),
     data: Buffer.alloc(size, i + 1),
   }))
-  const written = new Set<Uint8Array>()
+  const written = new Set<ArrayBufferLike>()
   for (let crashAt = 1, isAcknowledged = false; !isAcknowledged; crashAt++) {
     const random = seededRandom(crashAt)
     const fs = new SimFileSystem({ random })
@@ -481,7 +490,7 @@ t.test('large entries are written without a copy, and a crash at any step leaves
     const open: FileSystem['open'] = async (...args) => {
       const file = await fs.open(...args)
       const write = file.write.bind(file)
-      file.write = (bytes, position) => written.add(bytes) && write(bytes, position)
+      file.write = (bytes, position) => written.add(bytes.buffer) && write(bytes, position)
       return file
     }
     try {
@@ -500,7 +509,7 @@ t.test('large entries are written without a copy, and a crash at any step leaves
     if (isAcknowledged) t.equal(found.length, entries.length)
   }
   t.same(
-    entries.map(({ data }) => written.has(data)),
+    entries.map(({ data }) => written.has(data.buffer)),
     [false, true, false, true],
   )
 })

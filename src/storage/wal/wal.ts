@@ -31,7 +31,7 @@
 // A failed write or sync is final: `#fail` rejects all pending and later calls. It is unknown which bytes have reached
 // the disk, so nothing may be acknowledged on top of them.
 
-import { type Index, formatMs, invariant, errorText } from '../../base/index.js'
+import { type Index, InvariantViolation, formatMs, invariant, errorText } from '../../base/index.js'
 import {
   WalFailed,
   type Clock,
@@ -53,26 +53,17 @@ import {
   snapFileName,
 } from '../snap/snap-directory.js'
 import type { EntrySpans } from './entry-spans.js'
-import { RecordType } from './frame.js'
+import { RecordType, SECTOR_SIZE } from './frame.js'
 import { encodeSnapshotRecord, isEmptyHardState } from '../format/messages.js'
 import { NextSegment } from './next-segment.js'
 import { RecordBuffer } from './record-buffer.js'
 import { type SegmentName, preparedSegmentName, segmentName, segmentsFrom, segmentsOf } from '../format/segment-name.js'
 import { SealedEntries } from './sealed-entries.js'
 import { removeSegments } from './segment-removal.js'
+import { THRESHOLDS } from '../thresholds.js'
 
 /** Size at which a segment is rotated. Like etcd's, it is 64 MB and not 64 MiB. */
 export const SEGMENT_BYTES = 64_000_000
-/**
- * A larger batch is built and written in pieces of about this size, with one sync at the end: building a piece takes a
- * few milliseconds, and the loop is free while it is written.
- */
-const PIECE_BYTES = 1024 * 1024
-/**
- * Maximum of bytes buffered for hard states that change only the commit index. They normally wait for the next durable
- * write; beyond this size they are written and synced.
- */
-const UNWRITTEN_BYTES_MAX = 64 * 1024
 const SLOW_SYNC_MS = 1000
 /** Number of steps in which an unneeded segment is removed. */
 const REMOVED_PIECES = 64
@@ -133,14 +124,14 @@ interface Job extends Work {
 
 const SETTLED = Promise.resolve()
 
-/** Reports whether a batch can take the fast path: it has no snapshot, and less than `PIECE_BYTES` of data. */
+/** Reports whether a batch can take the fast path: it has no snapshot, and less than `walPieceBytes` of data. */
 const isPlain = (batch: readonly Job[]): boolean => {
   let bytes = 0
   for (const { entries, snapshot } of batch) {
     if (snapshot !== undefined) return false
     for (const { data } of entries) bytes += data.length
   }
-  return bytes < PIECE_BYTES
+  return bytes < THRESHOLDS.walPieceBytes
 }
 
 /**
@@ -149,6 +140,8 @@ const isPlain = (batch: readonly Job[]): boolean => {
  * Invariant: `#records` holds exactly the unwritten bytes that belong in the file at `#flushedTo`. Between batches
  * these are the last sync mark (tail.ts), and hard states that only move the commit index. They wait for the next
  * durable write, because a write of their own would cost a trip through the thread pool for data that may be lost.
+ *
+ * Invariant: a job that must be synced resolves only when all its records lie before `#syncedTo`.
  */
 export class Wal implements LogStorage {
   readonly #fs: FileSystem
@@ -169,6 +162,12 @@ export class Wal implements LogStorage {
   #next: NextSegment
   /** File offset of the first byte in `#records`. */
   #flushedTo: number
+  /** File offset up to which the current segment is durable. It is below `#flushedTo` only within a batch or a rotation. */
+  #syncedTo: number
+  /** Size of the sync mark with which `#records` began after the last sync. */
+  #markBytes = 0
+  /** Size of `#records` when their write began. The write borrows them, so none may be added until it ends. */
+  #writingBytes = 0
   /** Whether the current segment may be prefilled with zeros. One that began on a nearly full disk is not. */
   #mayHaveZeros: boolean
   #bytesSinceSync = 0
@@ -214,7 +213,7 @@ export class Wal implements LogStorage {
     this.#spans = state.spans
     this.#durable = { sequence: state.segments.at(-1)!.sequence, offset: state.offset }
     this.#file = state.file
-    this.#flushedTo = state.offset
+    this.#flushedTo = this.#syncedTo = state.offset
     this.#mayHaveZeros = options.isTight?.() !== true
     this.#hardState = this.#acceptedState = state.hardState
     this.#lastIndex = this.#acceptedIndex = state.lastIndex
@@ -233,7 +232,7 @@ export class Wal implements LogStorage {
     if (state !== undefined) {
       mustSync ||= state.term !== this.#acceptedState.term || state.vote !== this.#acceptedState.vote
     }
-    const isForLater = !mustSync && !this.#isDriving && this.#records.length <= UNWRITTEN_BYTES_MAX
+    const isForLater = !mustSync && !this.#isDriving && this.#records.length <= THRESHOLDS.walUnwrittenBytesMax
     if (isForLater) return this.#refusal() ?? this.#keepForLater(state)
     return this.#submit({ hardState: state, entries, snapshot: undefined, replaces: false, mustSync })
   }
@@ -414,6 +413,13 @@ export class Wal implements LogStorage {
   /** Resolves the jobs of the written batch. Returns false if it starts a rotation, which calls `#drive` when done. */
   #settle(): boolean {
     const batch = this.#batch
+    const hasBuffered = this.#records.length !== this.#markBytes
+    for (const job of batch) {
+      if (this.#syncedTo === this.#flushedTo && !(job.mustSync && hasBuffered)) continue
+      // Fail the log instead of throwing, so that the callers learn of it.
+      this.#fail(new InvariantViolation('a batch ends before its records are durable'))
+      return false
+    }
     this.#batch = []
     this.#durable.offset = this.#flushedTo
     for (const job of batch) job.resolve()
@@ -440,10 +446,10 @@ export class Wal implements LogStorage {
       this.#sealed?.flush()
       if (job.hardState !== undefined) this.#addHardState(job.hardState)
     }
-    return mustSync || this.#records.length > UNWRITTEN_BYTES_MAX ? this.#writeDurably(false) : undefined
+    return mustSync || this.#records.length > THRESHOLDS.walUnwrittenBytesMax ? this.#writeDurably(false) : undefined
   }
 
-  /** Slow path of `#write`, for a batch with a snapshot or with `PIECE_BYTES` of data or more. */
+  /** Slow path of `#write`, for a batch with a snapshot or with `walPieceBytes` of data or more. */
   async #writeInSteps(batch: readonly Job[]): Promise<void> {
     let mustSync = false
     let inPieces = false
@@ -455,13 +461,13 @@ export class Wal implements LogStorage {
         inPieces = false
       }
       for (const entry of entries) {
-        if (entry.data.length > PIECE_BYTES && this.#sealed === undefined) {
+        if (entry.data.length > THRESHOLDS.walPieceBytes && this.#sealed === undefined) {
           inPieces = true
           await this.#writeUncopied(entry)
           continue
         }
         this.#addEntry(entry)
-        if (this.#records.length < PIECE_BYTES) continue
+        if (this.#records.length < THRESHOLDS.walPieceBytes) continue
         inPieces = true
         await this.#writePiece()
       }
@@ -472,17 +478,23 @@ export class Wal implements LogStorage {
         this.#lastIndex = Math.max(this.#lastIndex, snapshot.index)
       }
     }
-    if (mustSync || this.#records.length > UNWRITTEN_BYTES_MAX) await this.#writeDurably(inPieces)
+    if (mustSync || this.#records.length > THRESHOLDS.walUnwrittenBytesMax) await this.#writeDurably(inPieces)
   }
 
   /** Writes a large entry's data directly from its own buffer. Copying it would block the event loop. */
   async #writeUncopied(entry: LogEntry): Promise<void> {
     this.#noteEntry(entry)
     const padding = this.#records.addEntryHead(entry)
+    // End the first write at a sector's end. A crash could otherwise keep the sector with the head but without the start
+    // of the data. Recovery knows a torn record only by a whole sector of zeros, and would report corruption.
+    const copiedBytes = SECTOR_SIZE - ((this.#flushedTo + this.#records.length) % SECTOR_SIZE)
+    const rest = entry.data.subarray(copiedBytes)
+    this.#records.addData(entry.data.subarray(0, copiedBytes))
     await this.#writePiece()
-    await this.#file.write(entry.data, this.#flushedTo)
-    this.#flushedTo += entry.data.length
-    this.#bytesSinceSync += entry.data.length
+    await this.#file.write(rest, this.#flushedTo)
+    invariant(this.#records.length === 0, 'a record was added within the one of entry %', entry.index)
+    this.#flushedTo += rest.length
+    this.#bytesSinceSync += rest.length
     this.#records.addPadding(padding)
   }
 
@@ -516,12 +528,19 @@ export class Wal implements LogStorage {
     await saveSnapFile(this.#fs, this.#snapDirectory, snapshot)
     this.#records.addRaw(RecordType.snapshot, encodeSnapshotRecord(snapshot))
     await this.#writeDurably(afterPieces)
+    invariant(this.#isSynced(), 'snapshot % is committed before its record is durable', snapshot.index)
     this.#lastIndex = snapshot.index
     this.#hardState = { ...(hardState ?? this.#hardState), commit: snapshot.index }
     this.#records.addHardState(this.#hardState)
   }
 
+  /** Reports whether all records of the current segment are durable, apart from the last sync mark. */
+  #isSynced(): boolean {
+    return this.#syncedTo === this.#flushedTo && this.#records.length === this.#markBytes
+  }
+
   async #writePiece(): Promise<void> {
+    this.#writingBytes = this.#records.length
     await this.#file.write(this.#records.view(), this.#flushedTo)
     this.#bytesSinceSync += this.#records.length
     this.#forgetWritten()
@@ -529,6 +548,9 @@ export class Wal implements LogStorage {
 
   /** @param afterPieces earlier pieces of the batch are in the file without being durable. */
   #writeDurably(afterPieces: boolean): Promise<void> {
+    // `FileHandle.writeDurably` may sync only its own bytes.
+    if (!afterPieces && this.#syncedTo !== this.#flushedTo) throw new InvariantViolation('pieces would stay unsynced')
+    this.#writingBytes = this.#records.length
     this.#syncStartedMs = this.#options.clock.monotonicMs()
     this.#bytesSinceSync += this.#records.length
     const file = this.#file
@@ -541,7 +563,9 @@ export class Wal implements LogStorage {
   readonly #onDurable = (): void => {
     const { clock, onSync, logger } = this.#options
     this.#forgetWritten()
+    this.#syncedTo = this.#flushedTo
     this.#records.addCrc()
+    this.#markBytes = this.#records.length
     const tookMs = clock.monotonicMs() - this.#syncStartedMs
     this.#lastSyncBytes = this.#bytesSinceSync
     onSync?.(tookMs, this.#bytesSinceSync)
@@ -550,6 +574,7 @@ export class Wal implements LogStorage {
   }
 
   #forgetWritten(): void {
+    if (this.#records.length !== this.#writingBytes) throw new InvariantViolation('a record was added during a write')
     this.#flushedTo += this.#records.length
     this.#records.clear()
   }
@@ -559,17 +584,23 @@ export class Wal implements LogStorage {
    * (CRC, metadata, hard state) are durable, so a crash never leaves a segment without them.
    */
   async #rotate(): Promise<void> {
+    invariant(this.#batch.length === 0, 'a segment ends within a batch')
     const old = this.#file
     if (this.#records.length > 0) await this.#writePiece()
     await old.truncate(this.#flushedTo)
     await old.syncData()
+    this.#syncedTo = this.#flushedTo
     this.#segments.at(-1)!.sizeBytes = this.#flushedTo
 
     const next = this.#next
     this.#file = await next.take()
     await old.close()
 
-    this.#flushedTo = 0
+    invariant(
+      this.#syncedTo === this.#flushedTo && this.#records.length === 0,
+      'a segment begins before the last is durable',
+    )
+    this.#flushedTo = this.#syncedTo = 0
     this.#records.addCrc()
     this.#records.addRaw(RecordType.metadata, this.#metadata)
     if (!isEmptyHardState(this.#hardState)) this.#records.addHardState(this.#hardState)
@@ -578,6 +609,7 @@ export class Wal implements LogStorage {
     const index = this.#lastIndex + 1
     const name = segmentName(sequence, index)
     const path = `${this.#directory}/${name}`
+    invariant(this.#isSynced(), 'segment % gets its name before its first records are durable', sequence)
     await this.#fs.rename(next.path, path)
     await this.#fs.syncDirectory(this.#directory)
     // Lock only after the rename, because on some systems a lock file is named after the segment. Until then, the locks
@@ -608,6 +640,7 @@ export class Wal implements LogStorage {
   async #close(): Promise<void> {
     if (this.#isDriving) await new Promise<void>((resolve) => (this.#onIdle = resolve))
     try {
+      invariant(this.#batch.length + this.#waiting.length === 0, 'the log closes before its last batch')
       if (this.#failure === undefined) {
         if (this.#records.length > 0) await this.#writePiece()
         await this.#file.syncData()
