@@ -303,7 +303,6 @@ scene('puts with a TTL leave one lease for each key', async (t, { timeline, admi
   await rejects(t, client.put('key', 'x'.repeat(1_600_000), ttl), { message: /too large/ })
   t.equal(await leases(), 2, 'refusals')
   await client.put('key', 'kept', { keepLease: true })
-  await client.put('key', 'kept', { lease: (await client.get('key'))!.lease })
   await client.txn({ if: [{ key: 'key', exists: false }], then: [{ put: 'key', value: '' }] })
   await client.put('key', '')
   await client.atomically((store) => store.put('a/key', ''))
@@ -320,6 +319,22 @@ scene('puts with a TTL leave one lease for each key', async (t, { timeline, admi
   await client.put('a/key', '')
   await client.close()
   t.equal(await leases(), 2, 'a close waits for the revocation')
+})
+
+scene('the lease of a put is kept once its client gives it to another write', async (t, stage) => {
+  const { client } = stage.program()
+  const writes = [
+    (key: string, lease: bigint) => client.put(key, '', { lease }),
+    (key: string, lease: bigint) => client.txn({ then: [{ put: key, value: '', lease }] }),
+    (key: string, lease: bigint) => client.txn({ if: [{ key, exists: true }], else: [{ put: key, value: '', lease }] }),
+  ]
+  for (let i = 0; i < 30; i++) {
+    await client.put('token', 'old', { ttl: 600 })
+    const { previous } = await client.put('token', 'new', { ttl: 600, previous: true })
+    await writes[i % writes.length]!(`former/${i}`, previous!.lease)
+  }
+  await stage.timeline.sleep(200)
+  t.equal(await client.count('former/'), 30)
 })
 
 scene('a client forgets the leases of its oldest puts', async (t, { timeline, admin, program }) => {

@@ -205,6 +205,7 @@ export class ServerChannel implements Channel {
     if (this.putLeases.isEmpty || !WRITES.has(method.name))
       return this.life.run(() => this.#unary(service, method, request, options))
     return this.life.run(async () => {
+      this.putLeases.onRequest(request)
       const response = await this.#unary(service, method, request, options)
       this.putLeases.onResponse(request, response as object)
       return response

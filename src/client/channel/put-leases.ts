@@ -4,6 +4,9 @@
 // Nothing on the server marks a lease as made by `put`, so a client knows only its own. A program may have attached
 // further keys to such a lease, so it is revoked only if the server lists none. Any failure leaves it to expire.
 //
+// The listing and the revocation are two calls, and the revocation would delete a key that is attached between them. So
+// a lease that this client names in another write is never revoked.
+//
 // Rejected: one lease for many puts. Revoking the lease of one key would then delete the others.
 
 import { type LeaseId, TextMap } from '../../base/index.js'
@@ -13,7 +16,7 @@ import type { UnaryCalls } from '../link/link.js'
 /** Memory for remembered keys. Beyond it, those that were written longest ago are forgotten. */
 const BYTES_MAX = 8 * 1024 * 1024
 /** Memory of an entry besides its key. */
-const ENTRY_BYTES = 160
+const ENTRY_BYTES = 200
 /** Maximum number of revocations in flight. Further leases expire. */
 const REVOKING_MAX = 10_000
 const { LeaseService, PutRequest, TxnRequest } = etcdserverpb
@@ -36,6 +39,8 @@ export class PutLeases {
   readonly #channel: UnaryCalls
   readonly #track: (work: () => Promise<void>) => Promise<void>
   readonly #byKey = new TextMap<string, Attachment>()
+  /** Remembered and discarded leases that may still be revoked. */
+  readonly #revocable = new Set<LeaseId>()
   #bytes = 0
   #revoking = 0
 
@@ -46,7 +51,7 @@ export class PutLeases {
   }
 
   get isEmpty(): boolean {
-    return this.#byKey.size === 0
+    return this.#revocable.size === 0
   }
 
   /** Records that a put has attached a key to its own lease. */
@@ -55,8 +60,16 @@ export class PutLeases {
     this.#overwrite(name, attachment)
     if (this.#byKey.has(name)) return this.discard(attachment.id)
     this.#byKey.set(name, attachment)
+    this.#revocable.add(attachment.id)
     this.#bytes += name.length + ENTRY_BYTES
     while (this.#bytes > BYTES_MAX) this.#forget(this.#byKey.keys().next().value!)
+  }
+
+  /** Spares the leases that a request may attach keys to. */
+  onRequest(request: unknown): void {
+    if (request instanceof PutRequest) this.#revocable.delete(request.lease)
+    if (!(request instanceof TxnRequest)) return
+    for (const { requestPut } of [...request.success, ...request.failure]) this.onRequest(requestPut)
   }
 
   /** Discards the leases of the keys that a successful request has overwritten. */
@@ -72,27 +85,33 @@ export class PutLeases {
   discard(id: LeaseId): void {
     if (this.#revoking >= REVOKING_MAX) return
     this.#revoking++
-    const done = (): void => void this.#revoking--
+    this.#revocable.add(id)
+    const done = (): void => {
+      this.#revoking--
+      this.#revocable.delete(id)
+    }
     this.#track(() => this.#revokeIfEmpty(id)).then(done, done)
   }
 
   #overwrite(name: string, { id, revision }: Attachment): void {
     const old = this.#byKey.get(name)
     if (old === undefined || old.id === id || old.revision > revision) return
-    this.#forget(name)
-    this.discard(old.id)
+    if (this.#forget(name)) this.discard(old.id)
   }
 
-  #forget(name: string): void {
+  /** Returns false if the key's lease was spared. */
+  #forget(name: string): boolean {
+    const { id } = this.#byKey.get(name)!
     this.#byKey.delete(name)
     this.#bytes -= name.length + ENTRY_BYTES
+    return this.#revocable.delete(id)
   }
 
   async #revokeIfEmpty(id: LeaseId): Promise<void> {
     const { leaseTimeToLive, leaseRevoke } = LeaseService.methods
     const question = Object.assign(new etcdserverpb.LeaseTimeToLiveRequest(), { id, keys: true })
     const { ttl, keys } = await this.#channel.unary(LeaseService, leaseTimeToLive, question, { repeatable: true })
-    if (ttl < 0 || keys.length > 0) return
+    if (ttl < 0 || keys.length > 0 || !this.#revocable.has(id)) return
     const request = Object.assign(new etcdserverpb.LeaseRevokeRequest(), { id })
     await this.#channel.unary(LeaseService, leaseRevoke, request, { repeatable: true })
   }
