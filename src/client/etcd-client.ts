@@ -190,8 +190,9 @@ export class LinkedClient implements EtcdClient {
         putLeases.add(prefix, request.key, { id, revision: result.revision })
         return result
       } catch (error) {
-        // After any other failure the put may still be applied, and needs its lease.
-        if (wasNotExecuted(error) || kindOf(error) === 'too large') putLeases.discard(id)
+        // After any other failure the put may still be applied, and needs its lease. The reason of a signal, such as
+        // a lost lock's, may look like a refusal.
+        if (!over!.aborted && (wasNotExecuted(error) || kindOf(error) === 'too large')) putLeases.discard(id)
         throw error
       }
     })

@@ -337,6 +337,19 @@ scene('the lease of a put is kept once its client gives it to another write', as
   t.equal(await client.count('former/'), 30)
 })
 
+scene('a put that its signal cuts short keeps its lease, whatever the reason', async (t, stage) => {
+  const own = stage.program()
+  const lost = new AbortController()
+  own.before = (method) => {
+    // The reason of a lost lock's signal has the code of a refusal.
+    if (method === 'Put') stage.timeline.after(0, () => lost.abort(new EtcdError('NOT_FOUND', 'job/1 is gone')))
+    if (method === 'LeaseTimeToLive') t.fail('the put may still be applied')
+  }
+  await rejects(t, own.client.put('key', '', { ttl: 600, signal: lost.signal }), { code: 'NOT_FOUND' })
+  await stage.timeline.sleep(200)
+  t.equal((await stage.admin.leases()).length, 1)
+})
+
 scene('a client forgets the leases of its oldest puts', async (t, { timeline, admin, program }) => {
   const { client } = program()
   const keys = Array.from({ length: 9 }, (_, i) => String(i).repeat(1_000_000))
