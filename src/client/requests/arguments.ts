@@ -55,9 +55,13 @@ export const checkText = (argument: string, value: unknown): void => {
 export const isId = (value: unknown): value is bigint =>
   typeof value === 'bigint' && value >= -(2n ** 63n) && value < 2n ** 64n
 
-/** @throws TypeError */
+/**
+ * Also takes the ID as text, which the JSON form of a member has.
+ * @throws TypeError
+ */
 export const memberIdOf = (id: unknown): bigint => {
-  const whole = Number.isSafeInteger(id) ? BigInt(id as number) : id
+  const isDigits = typeof id === 'string' && /^(?:\d+|0x[\da-f]+)$/i.test(id)
+  const whole = isDigits || Number.isSafeInteger(id) ? BigInt(id as string | number) : id
   if (isId(whole)) return whole
   throw new TypeError(`id: ${describe(id)} is not the ID of a member, a bigint`)
 }

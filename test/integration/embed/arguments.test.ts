@@ -208,6 +208,12 @@ t.test('the habits of other libraries write nothing', async (t) => {
     matches(t, await client.lead(name as never, ({ key }) => key), /^7\//)
 })
 
+t.test("a member's ID may be text, as in its JSON form", async (t) => {
+  const { id, peerUrls } = (await remote.cluster.members())[0]!
+  for (const text of [String(id), `0x${id.toString(16)}`])
+    await t.resolves(remote.cluster.updateMember(text as never, peerUrls), text)
+})
+
 t.test('a timeout may be very long', async (t) => {
   for (const timeoutMs of [2 ** 31, Number.MAX_SAFE_INTEGER, Infinity]) {
     const client = await connect({ endpoints: etcd.endpoint, timeoutMs })
