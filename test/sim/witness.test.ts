@@ -528,6 +528,42 @@ await playAll({
     await servesNothing(stage, follower)
   },
 
+  async 'a stray cluster of one with the same prefix does not stop the holder'(stage) {
+    const { holder, stale } = await leaveAlone(stage)
+    const stray = stage.newMachine()
+    await stage.serve(stray, [...stage.flags('new', [stray]), WITNESS])
+    await sleep(stage, 20_000)
+    await stage.call(holder, KV.put, putOf('k'))
+    await stage.serve(stale)
+    await protectedPair(stage, [holder, stale])
+  },
+
+  async 'an idle holder keeps its record from the cluster that had the prefix before'(stage) {
+    await startPair(stage)
+    const others = [stage.newMachine(), stage.newMachine()]
+    await Promise.all(others.map((one) => stage.serve(one, [...stage.flags('new', others), WITNESS])))
+    const { leader, follower } = await protectedPair(stage, others)
+    follower.kill()
+    await sleep(stage, 25 * 60_000)
+    await stage.call(leader, KV.put, putOf('k'))
+  },
+
+  async 'a rewrite that lands, but reports a failure, causes no loop'(stage) {
+    const { follower } = await startPair(stage)
+    const landing = (store: WitnessStore): Partial<WitnessStore> => ({
+      swap: async (name, ...rest) => {
+        const isDone = await store.swap(name, ...rest)
+        if (name === 'witness') throw new Error('bad gateway')
+        return isDone
+      },
+    })
+    alterStores(stage, landing)
+    follower.kill()
+    await stage.serve(follower)
+    await sleep(stage, 60_000)
+    assert(stage.world.bucket.requests < 100, `${stage.world.bucket.requests} requests`)
+  },
+
   'a store that refuses every ETag causes no loop': makesFewRequests(/refuses a write/, (stage) =>
     alterStores(stage, (store) => ({ swap: (name, tag, ...rest) => store.swap(name, tag && `not ${tag}`, ...rest) })),
   ),

@@ -69,7 +69,9 @@ export class RequestTracker {
     if (request.kind === 'swap') {
       this.#swapTicks = this.#ticks - tick
       this.#doubtfulTag = response === 'done' ? undefined : (request.tag ?? '')
-      if (response === 'done') [this.seen, this.#writeTick] = [{ tag: undefined, record: request.record }, this.#ticks]
+      // Also after a failure: a rewrite that lands all the same would otherwise be due again at once.
+      this.#writeTick = this.#ticks
+      if (response === 'done') this.seen = { tag: undefined, record: request.record }
     }
     if (typeof response === 'object') this.#onRead(response)
     // A read that succeeds must not hide that writes fail. Both would then be repeated without a pause.
@@ -99,7 +101,7 @@ export class RequestTracker {
     return this.#ticks - this.#readTick >= this.#pollTicks(isUrgent)
   }
 
-  /** Whether this process has never written the record, or not for the time of that many polls. */
+  /** Whether this process has never tried to write the record, or not for the time of that many polls. */
   isUnwrittenFor(polls: number): boolean {
     return this.#ticks - this.#writeTick >= polls * this.#config.pollTicks
   }

@@ -204,15 +204,18 @@ export class Witness {
   #onRead(record: WitnessRecord | undefined): void {
     const raft = this.#raft
     this.#hasHeardSinceRead = false
-    // The record is ahead of this log: both disks were reverted, a clone has claimed, or this leader is deposed. Only in
-    // the last case can it commit no further entry. Otherwise it then replaces the record.
-    if (record !== undefined && record.id === this.#ticket?.id && this.#isOldLog(record) && !raft.isAlone)
-      this.#now.freshIndex = undefined
-    // An operator has forced the partner into a new cluster, or restored one. Two clusters must not serve.
-    if (raft.isAlone && record !== undefined && (record.id !== this.#ticket?.id || record.holder !== raft.id)) {
+    if (record === undefined) return
+    const isOwn = record.id === this.#ticket?.id
+    // Nobody can claim such a record. It may come from a trial restore, which must not stop the cluster that serves.
+    const isStray = record.holder === 'new' && record.clusterId !== this.#config.clusterId
+    // An operator has forced the partner into a new cluster, or restored a pair. Two clusters must not serve.
+    if (raft.isAlone && !isStray && !(isOwn && record.holder === raft.id)) {
       raft.isAlone = false
       raft.trace({ kind: 'witness', step: 'lost' })
     }
+    // The record is ahead of this log: both disks were reverted, a clone has claimed, or this leader is deposed. Only in
+    // the last case can it commit no further entry. Otherwise it then replaces the record.
+    if (isOwn && this.#isOldLog(record) && !raft.isAlone) this.#now.freshIndex = undefined
   }
 
   #onSwapped(pending: Pending, record: WitnessRecord): void {
@@ -322,7 +325,7 @@ export class Witness {
       id: drawRecordNumber(config.random),
       term,
       holder: 'new',
-      index: log.applied,
+      index: toIndex(Math.min(log.committed, log.stable)),
     })
   }
 
@@ -355,7 +358,10 @@ export class Witness {
       })
     if (raft.isAlone && isOld && record.holder === raft.id)
       return this.#swap('rewrite', { ...record, index: committed })
-    const isDue = record.id === this.#ticket?.id && record.holder === 'free' && requests.isUnwrittenFor(REWRITE_POLLS)
+    const isDue =
+      record.id === this.#ticket?.id &&
+      (record.holder === 'free' || raft.isAlone) &&
+      requests.isUnwrittenFor(REWRITE_POLLS)
     // An abandoned claim could land at any time, and leave the record held while both members believe it to be free.
     return (isDue || requests.isInDoubt) && this.#swap('rewrite', record)
   }
@@ -478,7 +484,8 @@ export class Witness {
     if (this.isLeaderAlone) return 'held by partner'
     if (failures > 0) return 'requests fail'
     if (this.#isOfOtherCluster(record)) return 'other cluster'
-    const isOther = offer?.id !== record?.id || (this.#ticket === undefined && this.#seesOtherVersion)
+    const isOther =
+      offer?.id !== record?.id || (this.#ticket === undefined && this.#seesOtherVersion && note?.nonce !== 0)
     if (!isLeader && offer !== undefined && isOther) return 'other record'
     if (record?.holder === this.#partner) return 'held by partner'
     if (record === undefined || record.id !== this.#ticket?.id) return 'no ticket'

@@ -32,23 +32,23 @@ const IDLE_THIRD_MEMBER = {
 }
 
 export const RULES: Readonly<Record<string, Rule>> = {
-  holder: { seed: 2, options: CUT, edits: [never(/\(record\.holder !== 'free' && record\.holder !== raft\.id\)/)] },
+  holder: { seed: 1, options: CUT, edits: [never(/\(record\.holder !== 'free' && record\.holder !== raft\.id\)/)] },
   ticket: {
-    seed: 190,
+    seed: 169,
     options: CHANGING,
     edits: [never(/\(this\.#ticket\?\.partner !== this\.#partner \|\| this\.#ticket\.id !== record\.id\)/)],
   },
   settled: {
-    seed: 12,
+    seed: 354,
     options: CHANGING,
     edits: [[/this\.#changedAt <= log\.applied && log\.pendingSnapshot === undefined/, 'true']],
   },
   erase: {
-    seed: 12,
+    seed: 1,
     options: CHANGING,
     edits: [never(/\(endsPair\(decodeConfChange\(type, data\), this\.#raft\.id, ticket\.partner\)\)/)],
   },
-  'fresh-entry': { seed: 304, options: IDLE_THIRD_MEMBER, edits: NO_FRESH_ENTRY },
+  'fresh-entry': { seed: 1, options: IDLE_THIRD_MEMBER, edits: NO_FRESH_ENTRY },
   // The obvious rule against a removed member is not enough: a member can lose its ticket, and then vote for anybody.
   'fresh-entry, even if a member with a ticket votes only for its partner': {
     seed: 3547,
@@ -62,29 +62,36 @@ export const RULES: Readonly<Record<string, Rule>> = {
       }
     },
   },
-  'current-offer': { seed: 166, options: CHANGING, edits: [[/offer\.index >= this\.#changedAt/, 'true']] },
+  'current-offer': { seed: 1125, options: CHANGING, edits: [[/offer\.index >= this\.#changedAt/, 'true']] },
   offer: {
-    seed: 20,
+    seed: 1,
     options: { ...PAIR, crashes: 3, flagChanges: 40, witnessTrouble: 0 },
     edits: [never(/\(!this\.#hasPartnerTicket\)/)],
   },
   'caught-up': {
-    seed: 2,
+    seed: 1,
     options: CUT,
     edits: [[/Math\.min\(log\.stable, peers\.get\(this\.#partner\)\.match\) >= log\.committed/, 'true']],
   },
-  'later-term': { seed: 2, options: CUT, edits: [never(/\(record\.term > term\)/)] },
+  'later-term': {
+    seed: 6,
+    options: CUT,
+    edits: [
+      never(/\(record\.term > term\)/),
+      [/this\.#raft\.term < term \|\| this\.#raft\.log\.lastIndex < index/, 'false'],
+    ],
+  },
   'stop-first': {
-    seed: 19,
+    seed: 1,
     options: LATE_REQUESTS,
     edits: [
       [/if \(isAlone\)\s+return false;/, ''],
       [/if \(pending\.purpose === 'release'\)/, "if (pending.purpose === 'release' && !(raft.isAlone = false))"],
     ],
   },
-  'own-vote': { seed: 16, options: CUT, edits: [[/ && raft\.votes\.has\(raft\.id\)/, '']] },
+  'own-vote': { seed: 1, options: CUT, edits: [[/ && raft\.votes\.has\(raft\.id\)/, '']] },
   'one-term': {
-    seed: 27,
+    seed: 1,
     options: CUT,
     edits: [[/record\.term !== raft\.term \|\| /, '']],
     tamper(node) {
@@ -102,7 +109,7 @@ export const RULES: Readonly<Record<string, Rule>> = {
     },
   },
   'one-request': {
-    seed: 16,
+    seed: 1,
     options: LATE_REQUESTS,
     edits: [
       never(/\(pending\?\.request !== request\)/),
@@ -111,7 +118,7 @@ export const RULES: Readonly<Record<string, Rule>> = {
     ],
   },
   nonce: {
-    seed: 31,
+    seed: 1,
     options: LATE_REQUESTS,
     edits: [[/const nonce = drawRecordNumber\(this\.#raft\.config\.random\)/, 'const nonce = 1']],
   },
