@@ -7,6 +7,7 @@
 //   --mutant NAME                            plants a mutant (scripts/mutants.mjs)
 //   --coverage                               lists the lines of core/, member/ and storage/wal/ that no seed ran
 //   --options '{"members":1}'                overrides what the seed draws (test/sim/server/scenario.ts)
+//   --options '{"hasWitness":true}'          draws pairs with a witness
 //
 //   --raft --options '{"crashes":0}'         overrides what the seed draws (test/sim/raft/options.ts)
 //   --raft --steps N                         events before the faults end (5000, as in the tests)
@@ -67,7 +68,8 @@ async function runServers() {
     else if (violations.length > 0) console.log(`${replayCommand(seed, options)}${withMutant}\n  ${violations[0]}`)
   }
   if (count === 1) return failed.length
-  for (const name of Object.keys(RARE_PATHS)) console.log(`${String(reached.get(name) ?? 0).padStart(8)}  ${name}`)
+  const paths = { ...RARE_PATHS, ...(scenario?.hasWitness && (await load('server/witness.js')).WITNESS_PATHS) }
+  for (const name of Object.keys(paths)) console.log(`${String(reached.get(name) ?? 0).padStart(8)}  ${name}`)
   console.log(tally.render())
   if (tally.neglected.length > 0) process.exitCode = 1
   const { user, system } = process.cpuUsage()

@@ -2,10 +2,13 @@
 
 import { createHash } from 'node:crypto'
 import type { SeededRandom } from '#support/base.js'
+import type { WitnessRecord } from '#src/core/raft/index.js'
 import type { StoredObject, WitnessStore } from '#src/env/index.js'
+import { decodeRecord } from '#src/member/witness/record.js'
 import type { ProcessClock, Timeline } from '../client/clock.js'
 
-export const WITNESS = '--quorate-witness=s3://bucket/pair'
+const USUAL_URL = 's3://bucket/pair'
+export const WITNESS = `--quorate-witness=${USUAL_URL}`
 
 /** Longest time for which a request is held up on its way. It is beyond all timeouts. */
 const LATE_MS_MAX = 12_000
@@ -17,10 +20,18 @@ export class Bucket {
   readonly cut = new Set<string>()
   readonly refused = new Set<string>()
   roundTripMs = 50
-  /** Percent of the requests that are lost, are held up, arrive twice, or lose their response; each of these. */
+  /**
+   * Percent of the swaps that are lost, are held up, arrive twice, or lose their response; each of these. Other requests
+   * have a fifth of that trouble, or a member would hardly ever get as far as a swap.
+   */
   troublePercent = 0
   ignoresConditions = false
   requests = 0
+  /** Swaps that have yet to arrive. */
+  swapsInFlight = 0
+  /** Called when a host sends a swap, and when one takes effect that its sender has given up. */
+  onSwap: ((host: string) => void) | undefined
+  onLateSwap: (() => void) | undefined
   readonly #timeline: Timeline
   readonly #random: SeededRandom
 
@@ -29,17 +40,29 @@ export class Bucket {
     this.#random = random
   }
 
+  /** The record that `WITNESS` names. */
+  get record(): WitnessRecord | undefined {
+    const object = this.objects.get(`${USUAL_URL}/witness`)
+    return object && decodeRecord(object.bytes)
+  }
+
+  /** The records below all prefixes. */
+  get records(): WitnessRecord[] {
+    return [...this.objects.values()].flatMap(({ bytes }) => decodeRecord(bytes) ?? [])
+  }
+
   /** Returns the store of one process. */
   storeOf(url: string, host: string, clock: ProcessClock): WitnessStore {
-    const send = <T>(signal: AbortSignal, serve: () => T): Promise<T> =>
+    const send = <T>(signal: AbortSignal, swaps: 0 | 1, serve: () => T): Promise<T> =>
       new Promise((resolve, reject) => {
         const timeline = this.#timeline
-        const hasTrouble = (): boolean => this.troublePercent > 0 && this.#random.chance(this.troublePercent)
+        const hasTrouble = (): boolean => this.#random.below(swaps > 0 ? 100 : 500) < this.troublePercent
         const delayMs = (): number => this.roundTripMs / 2 + (hasTrouble() ? this.#random.below(LATE_MS_MAX) : 0)
         const respond = (settle: () => void): void => {
           if (!hasTrouble()) timeline.after(delayMs(), () => this.cut.has(host) || clock.run(settle))
         }
         const arrive = (): void => {
+          this.swapsInFlight -= swaps
           if (this.refused.has(host)) return respond(() => reject(new Error(`${url}: the token has expired`)))
           const result = serve()
           respond(() => resolve(result))
@@ -47,16 +70,22 @@ export class Bucket {
         this.requests++
         signal.addEventListener('abort', () => reject(new Error(`${url}: no response`)))
         if (this.cut.has(host) || hasTrouble()) return
-        timeline.after(delayMs(), arrive)
-        if (hasTrouble()) timeline.after(delayMs(), arrive)
+        const depart = (): void => {
+          this.swapsInFlight += swaps
+          timeline.after(delayMs(), arrive)
+        }
+        depart()
+        if (hasTrouble()) depart()
+        if (swaps > 0) this.onSwap?.(host)
       })
     return {
       url,
-      read: (name, signal) => send(signal, () => this.objects.get(`${url}/${name}`)),
+      read: (name, signal) => send(signal, 0, () => this.objects.get(`${url}/${name}`)),
       swap: (name, tag, bytes, signal) =>
-        send(signal, () => {
+        send(signal, name === 'witness' ? 1 : 0, () => {
           if (!this.ignoresConditions && this.objects.get(`${url}/${name}`)?.tag !== tag) return false
           this.objects.set(`${url}/${name}`, { bytes, tag: createHash('md5').update(bytes).digest('hex') })
+          if (name === 'witness' && (signal.aborted || clock.isEnded)) this.onLateSwap?.()
           return true
         }),
     }

@@ -32,6 +32,7 @@ import { EntrySpans } from '#src/storage/wal/entry-spans.js'
 import { Wal } from '#src/storage/wal/wal.js'
 import { patch } from './patch.js'
 import { STORAGE_BUGS } from './storage-bugs.js'
+import { WITNESS_BUGS } from './witness-bugs.js'
 import type { World } from './world.js'
 
 type WatchResponse = etcdserverpb.WatchResponse
@@ -350,7 +351,7 @@ const PLANTED = {
     ),
 }
 
-const ALL = { ...PAST_FAULTS, ...PLANTED, ...STORAGE_BUGS }
+const ALL = { ...PAST_FAULTS, ...PLANTED, ...STORAGE_BUGS, ...WITNESS_BUGS }
 
 /** Each plants its bug until the returned function is called. */
 export const BUGS: Readonly<Record<keyof typeof ALL, (world: World) => () => void>> = ALL

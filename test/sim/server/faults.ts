@@ -6,6 +6,7 @@
 // is simulated only by a member that reports another hash.
 
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
+import { WITNESS } from './bucket.js'
 import { MAINTENANCE } from './client.js'
 import { SYNC_MS } from './disks.js'
 import type { Machine } from './machine.js'
@@ -63,6 +64,19 @@ const onDisks =
     return () => {
       disks.syncMs = SYNC_MS
       if (disks.delays.begun > begun) hit()
+    }
+  }
+
+/** Keeps one host or all from using the bucket. That has an effect if a request is made meanwhile. */
+const onBucket =
+  (hosts: 'cut' | 'refused'): Begin =>
+  ({ bucket, machines, random }, victim, hit) => {
+    const { requests } = bucket
+    const victims = random.chance(25) ? [...machines] : [victim]
+    for (const { host } of victims) bucket[hosts].add(host)
+    return () => {
+      for (const { host } of victims) bucket[hosts].delete(host)
+      if (bucket.requests > requests) hit()
     }
   }
 
@@ -167,13 +181,32 @@ const FAULTS: Readonly<Record<Fault, Begin>> = {
       if (complaints() > before) hit()
     }
   },
+  'bucket cut off': onBucket('cut'),
+  'expired credentials': onBucket('refused'),
+  // Restarts one member or all without the witness, or with another one, and later with the usual one.
+  'changed flag': (world, victim, hit) => {
+    const { random } = world
+    if (world.keepsWitness) return undefined
+    const victims = random.chance(40) ? [...world.machines] : [victim]
+    const restartWith = (flags: readonly string[] | undefined): void => {
+      for (const machine of victims) {
+        if (machine.witnessFlags === flags) continue
+        if (machine.process?.witnessFlags !== undefined) hit()
+        machine.witnessFlags = flags
+        if (random.chance(50)) machine.kill()
+        else machine.terminate()
+      }
+    }
+    restartWith(random.pick([[], [`${WITNESS}-2`]]))
+    return () => restartWith(undefined)
+  },
 }
 
 const STALLING: readonly Fault[] = ['pause', 'slow disk', 'hung disk', 'memory pressure']
 
 /** Log lines with which a member changes its state. */
 const MOMENTS =
-  /became (?:leader|candidate)|elected leader|took over|handing over|leadership transfer|resigned|snapshot|reopening|new WAL segment|compact|defragment|(?:added|removed|promoted?) member|rebuilding|alarm|ready to serve/
+  /became (?:leader|candidate)|elected leader|took over|handing over|leadership transfer|resigned|snapshot|reopening|new WAL segment|compact|defragment|(?:added|removed|promoted?) member|rebuilding|alarm|ready to serve|the witness/
 /** A fault causes further changes of state, so without a pause the cluster would never serve. */
 const MOMENT_GAP_MS = 1500
 

@@ -13,6 +13,7 @@ import { execute, get, put } from './kv.js'
 import { LONG_SECONDS, beginRenewal, grant, judgeRenewal } from './leases.js'
 import type { Machine } from './machine.js'
 import type { Operator } from './operator.js'
+import { isPair } from './runbooks/pair.js'
 import type { LeftBehind } from './scenario.js'
 import type { World } from './world.js'
 
@@ -24,7 +25,7 @@ const STEP_DOWN_MS = 2000
 export async function leaveBehind(op: Operator): Promise<void> {
   const { world } = op
   for (const name of world.scenario.leftBehind) {
-    if (op.voters.length < 3) return
+    if (op.voters.length < 3 && !isPair(op)) return
     world.expectRecovery(op)
     op.task = `the readers at a ${name}`
     const settle = world.disturb()
@@ -88,8 +89,11 @@ async function play({ world, voters }: Operator, name: LeftBehind): Promise<void
     const end = markLinks(world, world.network.cut, bothWays(links))
     const clocks = name === 'frozen leader' ? behind.map(({ process }) => process?.clock) : []
     for (const clock of clocks) clock?.hang()
+    // With the witness in reach, the leader of a pair would serve on.
+    if (voters.length === 2 && random.chance(70)) world.bucket.cut.add(leader.host)
     await call(STEP_DOWN_MS, 200)
     for (const clock of clocks) clock?.resume()
+    world.bucket.cut.delete(leader.host)
     await call(100, 100)
     end()
   }

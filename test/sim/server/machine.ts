@@ -11,6 +11,7 @@ import { type SecretKey, readKeyFile } from '#src/storage/encryption/index.js'
 import { MetricsRegistry } from '#src/telemetry/metrics/index.js'
 import { ProcessClock } from '../client/clock.js'
 import { Ballast } from './ballast.js'
+import { WITNESS } from './bucket.js'
 import { DATA_DIR, Disks, USUAL_WAL_DIR, WAL_DIR } from './disks.js'
 import { besideForeignFiles } from './foreign-files.js'
 import { checkSentEntries } from './sent-entries.js'
@@ -44,8 +45,9 @@ function verify(password: string | Uint8Array, hash: string | Uint8Array): boole
 interface Process {
   readonly clock: ProcessClock
   readonly runner: ServerRunner
-  /** `Machine.flags` at its start. */
+  /** `Machine.flags` and `Machine.witnessFlags` at its start. */
   readonly flags: readonly string[]
+  readonly witnessFlags: readonly string[] | undefined
   /** The newest server, also when it is closed, and its budget. */
   readonly server: Server
   readonly memory: MemoryBudget
@@ -60,6 +62,8 @@ export class Machine {
   disks: Disks
   /** Flags of the next start, besides those of the scenario. */
   flags: readonly string[] = []
+  /** Replaces the witness of the scenario at the next start. */
+  witnessFlags: readonly string[] | undefined
   /** Directory in which its next start looks for the log. */
   logDir = USUAL_WAL_DIR
   /** Member whose hashes differ from those of the others. */
@@ -101,6 +105,8 @@ export class Machine {
   readonly #world: World
   readonly #random: SeededRandom
   #member: Member | undefined
+  /** Clock of the process that has opened `#member`. */
+  #memberClock: ProcessClock | undefined
   #metrics: MetricsRegistry | undefined
   #isWanted = false
   #skewMs = 0
@@ -134,6 +140,11 @@ export class Machine {
   /** The newest member that it has opened. */
   get member(): Member | undefined {
     return this.#member
+  }
+
+  /** Its view of the witness; undefined while it is down, or runs without one. */
+  get witness(): Member['witness'] {
+    return this.#memberClock === this.process?.clock ? this.#member?.witness : undefined
   }
 
   /** Term of its newest process. */
@@ -240,6 +251,7 @@ export class Machine {
       `--quorate-redirect-clients=${scenario.redirects}`,
       `--quorate-leader-priority=${scenario.priorities[world.machines.indexOf(this)] ?? 0}`,
       ...scenario.flags,
+      ...(this.witnessFlags ?? (scenario.hasWitness ? [WITNESS] : [])),
       ...this.flags,
     ]
     const loaded = loadConfig(words, {}, () => EMPTY_BYTES)
@@ -284,7 +296,10 @@ export class Machine {
             checkSentEntries(world, this, this.#diverging(this.#notingRenewals(parts))),
             shrinkOptions(scenario, options),
           ],
-          beforeOpen: async (member) => void (this.#member = member),
+          beforeOpen: async (member) => {
+this.#member = member
+this.#memberClock = clock
+},
         },
         metrics: (this.#metrics = new MetricsRegistry()),
         logger,
@@ -293,7 +308,7 @@ export class Machine {
       }),
       onReopen: follow,
     })
-    const process = { clock, runner, flags: this.flags }
+    const process = { clock, runner, flags: this.flags, witnessFlags: this.witnessFlags }
     follow(runner.open())
   }
 

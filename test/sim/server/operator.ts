@@ -23,14 +23,18 @@ import {
 } from './runbooks/damage.js'
 import { forceLate, loseMajority } from './runbooks/force.js'
 import { addReplica, loseDisk, replaceByHand, scale, startEmpty } from './runbooks/members.js'
+import { type Loss, forceStale, forceWaiting } from './runbooks/pair.js'
 import { type Backup, abandon, restore, saveBackup } from './runbooks/restore.js'
 import { enlargeDisks, freeSpace } from './runbooks/space.js'
-import { RUNBOOKS, type Runbook } from './scenario.js'
+import { RUNBOOKS, type Runbook, WITNESS_RUNBOOKS } from './scenario.js'
 import type { World } from './world.js'
 
 /** Exits in a row after which the operator looks at a member. */
 const EXITS_MAX = 3
 const REFUSED_WRITE = /space exceeded|no memory|limit ".*" exceeded/
+
+/** Runbooks that lose no member's data, and force none. Only these may meet a changed flag of the witness. */
+const HARMLESS: readonly Runbook[] = ['scale', 'replica', 'restore', 'archive', 'abandon', 'mislaid log']
 
 export class Operator {
   /** What it waits for. */
@@ -43,6 +47,8 @@ export class Operator {
   treated: Machine | undefined
   /** The last member that was scaled away. */
   leaving: Machine | undefined
+  /** One of two voters with a witness that has lost its data, until the cluster is whole again. */
+  loss: Loss | undefined
 
   constructor(world: World) {
     this.world = world
@@ -80,14 +86,17 @@ export class Operator {
       divergence: () => diverge(this),
       'mislaid log': () => mislayLog(this),
       'force beside a majority': () => forceLate(this),
+      'force the stale voter': () => forceStale(this),
     }
-    const names = RUNBOOKS.filter((name) => scenario.features.has(name))
+    const names = [...RUNBOOKS, ...WITNESS_RUNBOOKS].filter((name) => scenario.features.has(name))
     for (let isFirst = true; world.hasFaults || isFirst; isFirst = false) {
       await timeline.until(() => !world.hasFaults, random.below(scenario.durationMs / 3))
       await this.#repairAndTry()
+      world.keepsWitness = this.damaged !== undefined
       // The first one is followed even if the cluster was never whole among the faults.
       if ((!world.hasFaults && !isFirst) || names.length === 0) continue
       const name = random.pick(names)
+      if (scenario.hasWitness && !HARMLESS.includes(name)) await this.#keepWitness()
       world.note('operator', name)
       // A runbook counts itself unless the cluster is unfit for it.
       const [before, settle] = [world.countOf(/^runbook: /), world.disturb()]
@@ -99,6 +108,16 @@ export class Operator {
     await this.#repairAndTry()
   }
 
+  /** A member without the flag would elect a partner that has lost its disk, and would be forced without the record. */
+  async #keepWitness(): Promise<void> {
+    const { world } = this
+    const isUsual = (each: Machine): boolean => (each.witnessFlags ?? each.process?.witnessFlags) === undefined
+    world.keepsWitness = true
+    if (world.machines.every(isUsual)) return
+    await this.until('the usual witness', () => world.machines.every(isUsual))
+    await this.repair()
+  }
+
   /** Advice can leave a cluster that serves, and loses writes at its next fault. */
   async #repairAndTry(): Promise<void> {
     const { world } = this
@@ -107,8 +126,10 @@ export class Operator {
     if (machine === undefined || !world.machines.includes(machine)) return
     world.count('fault after a remedy')
     const { random, scenario, timeline } = world
-    if (this.voters.length >= 3 && random.chance(25)) await loseDisk(this, machine)
-    else {
+    if (this.voters.length >= 3 && random.chance(25)) {
+      if (scenario.hasWitness) await this.#keepWitness()
+      await loseDisk(this, machine)
+    } else {
       const end = beginFault(world, scenario.faults.length > 0 ? random.pick(scenario.faults) : 'power loss', machine)
       // The other clients may have ended.
       for (let left = 80, endMs = timeline.nowMs + 8000; left > 0 && timeline.nowMs < endMs; left--)
@@ -131,6 +152,9 @@ export class Operator {
       if (/corrupt cluster/.test(problem)) await treatAlarm(this)
       await world.timeline.sleep(1000)
     }
+    if (this.loss !== undefined && this.loss.id !== this.loss.machine.member?.id)
+      world.count('replaced beside a lone voter')
+    this.loss = undefined
     // Earlier removals excuse no later one.
     for (const { suffered } of world.machines) {
       suffered.delete('removal')
@@ -158,6 +182,7 @@ export class Operator {
   /** Applies the remedies of members that keep exiting. */
   async #tend(): Promise<void> {
     const { world } = this
+    if (world.scenario.hasWitness && (await forceWaiting(this))) return
     for (const machine of [...world.machines]) {
       if (machine.refusedSnapshots >= EXITS_MAX || machine.lacksSpace) await enlargeDisks(this, machine)
       const cause = machine.exits.at(-1)

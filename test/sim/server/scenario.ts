@@ -62,6 +62,10 @@ export const RUNBOOKS = [
   'empty start',
 ] as const
 
+/** Only scenarios with a witness draw these. */
+export const WITNESS_FAULTS = ['bucket cut off', 'expired credentials', 'changed flag'] as const
+export const WITNESS_RUNBOOKS = ['force the stale voter'] as const
+
 /** Faults that the whole cluster meets at the end, one at a time (outages.ts). */
 export const OUTAGES = [
   'leader crashes',
@@ -112,12 +116,12 @@ const SHRUNK = [
   'one index',
 ] as const
 
-export type Fault = (typeof FAULTS)[number]
-export type Runbook = (typeof RUNBOOKS)[number]
+export type Fault = (typeof FAULTS | typeof WITNESS_FAULTS)[number]
+export type Runbook = (typeof RUNBOOKS | typeof WITNESS_RUNBOOKS)[number]
 export type Outage = (typeof OUTAGES)[number]
 export type LeftBehind = (typeof LEFT_BEHIND)[number]
 export type Interruption = (typeof INTERRUPTIONS)[number]
-type Feature = (typeof LIMITS | typeof SHRUNK | typeof WORKLOADS | typeof FAULTS | typeof RUNBOOKS)[number]
+type Feature = (typeof LIMITS | typeof SHRUNK | typeof WORKLOADS)[number] | Fault | Runbook
 
 /** Counters with which an old cluster begins (age.ts). */
 export interface Age {
@@ -169,7 +173,14 @@ export interface Scenario {
   readonly interruptions: readonly Interruption[]
   /** Undefined: the cluster is new. */
   readonly age: Age | undefined
+  /** All members run with `--quorate-witness`. No seed draws this: a run asks for it. */
+  readonly hasWitness: boolean
+  /** See `Bucket`. Its trouble ends with the faults. */
+  readonly bucket: { readonly roundTripMs: number; readonly troublePercent: number }
 }
+
+/** Runbooks in which the witness matters most. A scenario with one draws them a second time. */
+const PAIR_RUNBOOKS: readonly Runbook[] = ['replace', 'scale', 'old copy', 'empty start', ...WITNESS_RUNBOOKS]
 
 /** Parts of a scenario that a run does not draw. `features` includes the faults. */
 export type FixedScenario = Partial<Omit<Scenario, 'features' | 'faults'>> & { readonly features?: readonly Feature[] }
@@ -189,6 +200,10 @@ export function drawScenario(random: SeededRandom, fixed: FixedScenario = {}): S
   const costly: readonly Feature[] = ['bulk load', 'bursts', 'sessions']
   const workloads = some(WORKLOADS, 50).filter((name) => !costly.includes(name) || random.chance(20))
   const limits = some(LIMITS, 5)
+  const { hasWitness = false } = fixed
+  const forPairs: Feature[] = hasWitness
+    ? [...some(WITNESS_FAULTS, 50), ...some(['partition', 'kill'] as const, 40), ...some(PAIR_RUNBOOKS, 15)]
+    : []
   const features = new Set<Feature>(
     fixed.features ?? [
       ...workloads,
@@ -196,6 +211,7 @@ export function drawScenario(random: SeededRandom, fixed: FixedScenario = {}): S
       ...some(RUNBOOKS, random.pick([0, 10, 15])),
       ...limits,
       ...some(SHRUNK, 35),
+      ...forPairs,
     ],
   )
   if (features.has('full disk') || features.has('full key index')) features.add('bulk load')
@@ -203,8 +219,8 @@ export function drawScenario(random: SeededRandom, fixed: FixedScenario = {}): S
   const hasAuth = fixed.hasAuth ?? random.chance(30)
   if (!hasAuth) features.delete('users')
   const isFree = fixed.features === undefined
-  const members = fixed.members ?? random.pick([1, 1, 2, 3, 3, 3, 3, 3, 3, 3, 4, 5])
-  const outage = isFree && members >= 3 && random.chance(60) ? random.pick(OUTAGES) : undefined
+  const members = fixed.members ?? random.pick(hasWitness ? [1, 2, 2, 2, 2, 2, 2, 2, 3] : [1, 1, 2, 3, 3, 3, 3, 3, 3, 3, 4, 5])
+  const outage = isFree && !hasWitness && members >= 3 && random.chance(60) ? random.pick(OUTAGES) : undefined
   // Outages have no promised times without fast failover.
   const slowFailoverPercent = outage === undefined ? 25 : 5
   const flags = [
@@ -245,6 +261,10 @@ export function drawScenario(random: SeededRandom, fixed: FixedScenario = {}): S
     leftBehind: isFree ? some(LEFT_BEHIND, 25) : [],
     interruptions: isFree ? some(INTERRUPTIONS, 20) : [],
     age: isFree && random.chance(30) ? drawAge(random) : undefined,
+    hasWitness,
+    bucket: hasWitness
+      ? { roundTripMs: random.pick([2, 50, 50, 400]), troublePercent: random.pick([0, 5, 15, 25]) }
+      : { roundTripMs: 50, troublePercent: 0 },
     ...fixed,
     flags: [
       ...(fixed.flags ?? flags),
@@ -252,7 +272,7 @@ export function drawScenario(random: SeededRandom, fixed: FixedScenario = {}): S
       ...(features.has('divergence') ? ['--corrupt-check-time=5s'] : []),
     ],
     features,
-    faults: FAULTS.filter((fault) => features.has(fault)),
+    faults: [...FAULTS, ...WITNESS_FAULTS].filter((fault) => features.has(fault)),
   }
 }
 

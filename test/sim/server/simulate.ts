@@ -17,6 +17,7 @@ import { BUGS } from './bugs.js'
 import { patch } from './patch.js'
 import { shrinkSegments } from './shrunk.js'
 import { Tally, marksOf } from './tally.js'
+import { WITNESS_PATHS, followClaims } from './witness.js'
 import { type RunOptions, World } from './world.js'
 
 export interface SimulateOptions extends RunOptions {
@@ -117,6 +118,7 @@ export async function simulate(seed: number, options: SimulateOptions = {}): Pro
         },
     ),
     shrinkSegments(world.scenario),
+    followClaims(world),
     ...(options.bug === undefined ? [] : [BUGS[options.bug](world)]),
   ]
   try {
@@ -225,7 +227,7 @@ export class Sweep {
     const run = await simulate(seed, options)
     if (run.violations.length > 0) this.failed.push(`${replayCommand(seed, options)}: ${run.violations[0]}`)
     this.tally.add(marksOf(run.counts), options.scenario === undefined)
-    for (const [name, pattern] of Object.entries(RARE_PATHS))
+    for (const [name, pattern] of Object.entries({ ...RARE_PATHS, ...WITNESS_PATHS }))
       for (const [event, count] of run.counts)
         if (pattern.test(event)) this.reached.set(name, (this.reached.get(name) ?? 0) + count)
     return run

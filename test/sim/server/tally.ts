@@ -4,10 +4,12 @@
 // A cut link, for example, takes effect when it meets a packet. A search fails if something was never judged, although
 // 20 runs drew it or there were 400 runs.
 
-import { FAULTS, OUTAGES, RUNBOOKS } from './scenario.js'
+import { FAULTS, OUTAGES, RUNBOOKS, WITNESS_FAULTS, WITNESS_RUNBOOKS } from './scenario.js'
 
 export const TALLIED = [...FAULTS, ...RUNBOOKS, ...OUTAGES]
-export type Tallied = (typeof TALLIED)[number]
+/** Only runs with a witness draw these, so others do not neglect them. */
+export const WITNESS_TALLIED = [...WITNESS_FAULTS, ...WITNESS_RUNBOOKS]
+export type Tallied = (typeof TALLIED | typeof WITNESS_TALLIED)[number]
 
 const STAGES = ['drawn', 'effective', 'judged'] as const
 /** Runs that draw one fault, and runs of freely drawn scenarios, among which chance does not explain a zero. */
@@ -32,10 +34,14 @@ export class Tally {
     return this.#runs.get(`${stage}: ${name}`) ?? 0
   }
 
+  get #names(): Tallied[] {
+    return [...TALLIED, ...WITNESS_TALLIED.filter((name) => this.runsOf('drawn', name) > 0)]
+  }
+
   /** Faults that were never judged, although there were enough runs. */
   get neglected(): Tallied[] {
     const isDue = (name: Tallied) => this.#freeRuns >= ENOUGH_RUNS || this.runsOf('drawn', name) >= ENOUGH_DRAWS
-    return TALLIED.filter((name) => this.runsOf('judged', name) === 0 && isDue(name))
+    return this.#names.filter((name) => this.runsOf('judged', name) === 0 && isDue(name))
   }
 
   render(): string {
@@ -44,7 +50,7 @@ export class Tally {
     const cellsOf = (name: Tallied): number[] => STAGES.map((stage) => this.runsOf(stage, name))
     return [
       row(STAGES),
-      ...TALLIED.map((name) => row(cellsOf(name), name)),
+      ...this.#names.map((name) => row(cellsOf(name), name)),
       ...[...this.#runs].flatMap(([mark, runs]) => (mark.startsWith('not judged') ? row([runs], mark) : [])),
       ...this.neglected.map((name) => `NEVER JUDGED: ${name}`),
     ].join('\n')

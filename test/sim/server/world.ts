@@ -26,7 +26,8 @@ import { Operator } from './operator.js'
 import { tryOutages } from './outages.js'
 import { type FixedScenario, type Scenario, drawScenario } from './scenario.js'
 import { cacheBytesOf } from './shrunk.js'
-import { TALLIED, type Tallied } from './tally.js'
+import { TALLIED, type Tallied, WITNESS_TALLIED } from './tally.js'
+import { checkTickets } from './witness.js'
 import { Workloads } from './workloads.js'
 
 /** Time after the faults within which the cluster must be whole again. */
@@ -58,6 +59,9 @@ const JOIN_FAILED = /cannot fetch cluster info|error validating peerURLs|incompa
 /** A member refuses to begin a step for which its disk is too small, and the operator has a remedy. */
 const NO_ROOM = /not enough disk space: the step/
 
+/** Forcing fails while the bucket does, and the supervisor tries again. */
+const NO_WITNESS = /the witness cannot be taken/
+
 export interface RunOptions {
   /** Replaces parts of what the seed draws. */
   readonly scenario?: FixedScenario | undefined
@@ -85,6 +89,8 @@ export class World {
     readonly names: readonly string[]
     readonly hit: (() => void) | undefined
   }>()
+  /** Whether the operator forbids to change the flag of the witness. */
+  keepsWitness = false
   /** Whether the last fault has ended. */
   isCalm = false
   /** Time since which all members serve under one leader, without a fault or a runbook. It may be in the future. */
@@ -127,6 +133,11 @@ export class World {
     this.network.onHit = (links, link) => {
       for (const cut of this.cuts) if (cut.links === links && cut.names.includes(link)) cut.hit?.()
     }
+    this.bucket.roundTripMs = this.scenario.bucket.roundTripMs
+    this.bucket.onLateSwap = () => this.count('swap after its timeout')
+    this.bucket.onSwap = (host) => {
+      for (const machine of this.machines) if (machine.host === host) this.onMessage?.(machine, 'swaps the witness')
+    }
     this.admin = new Client(this, this.#adminClock, 'operator')
     this.#options = options
   }
@@ -152,17 +163,22 @@ export class World {
       `${members} members ${roundTripMs} ms apart, ${state}, log: ${log}, disks of ${diskBytes} bytes, ${flags.join(' ')}`,
     )
     this.note('scenario', `${durationMs / 1000} s with ${[...features].join(', ')}`)
+    if (scenario.hasWitness) {
+      this.note('scenario', `a witness: ${JSON.stringify(scenario.bucket)}`)
+      void checkTickets(this)
+    }
     const operator = new Operator(this)
     if (scenario.age !== undefined) {
       this.note('scenario', `an old cluster: ${JSON.stringify(scenario.age)}`)
       await beginOld(operator, scenario.age)
     }
-    const bootstrapped = operator.bootstrap()
+    const bootstrapped = scenario.hasWitness ? this.#bootstrapWithWitness(operator) : operator.bootstrap()
     const drawn = new Set([...features, outage, nextOutage])
-    for (const name of TALLIED) if (drawn.has(name)) this.count(`drawn: ${name}`)
+    for (const name of [...TALLIED, ...WITNESS_TALLIED]) if (drawn.has(name)) this.count(`drawn: ${name}`)
     void Promise.race([bootstrapped, timeline.sleep(BOOTSTRAP_MS)]).then(async () => {
       await timeline.sleep(durationMs)
       this.hasFaults = false
+      this.bucket.troublePercent = 0
       this.expectRecovery(operator)
     })
     void (scenario.hasEarlyFaults ? injectFaults(this) : bootstrapped.then(() => injectFaults(this)))
@@ -185,6 +201,15 @@ export class World {
       if (this.firstRevision < 2 ** bits && this.ledger.revision > 2 ** bits) this.count(`revision passed 2^${bits}`)
     await this.#checkReleased()
     if (this.violations.length === 0) for (const name of this.#effects) this.count(`judged: ${name}`)
+  }
+
+  /** Faults that begin before the first release mostly meet a pair that cannot claim, which tests little. */
+  async #bootstrapWithWitness(operator: Operator): Promise<void> {
+    const { scenario, timeline, machines, bucket } = this
+    await operator.bootstrap()
+    if (!scenario.hasEarlyFaults)
+      await timeline.until(() => machines.every(({ witness }) => witness?.state !== 'unprotected'), BOOTSTRAP_MS / 2)
+    if (this.hasFaults) bucket.troublePercent = scenario.bucket.troublePercent
   }
 
   /** Starts anew the time within which the run must end. */
@@ -382,7 +407,7 @@ export class World {
     const cause = fields['error'] ?? fields['reason']
     const isEvent =
       level === 'error' ||
-      /elected leader|(sending|applied) .*snapshot|repaired|rebuil(t|ding) this|alarm|joined|added member|removed member/.test(
+      /elected leader|(sending|applied) .*snapshot|repaired|rebuil(t|ding) this|alarm|joined|added member|removed member|the witness/.test(
         message,
       )
     this.note(
@@ -405,7 +430,7 @@ export class World {
     this.count(`exit: ${cause.replace(/\b[\da-f]*\d[\da-f]*\b/g, 'N')}`)
     const isExcused = EXCUSED_EXITS.some(([fault, causes]) => machine.suffered.has(fault) && causes.test(cause))
     const isRefusal =
-      NO_ROOM.test(cause) || (JOIN_FAILED.test(cause) && (!machine.hasServed || machine.suffered.has('removal')))
+      NO_ROOM.test(cause) || NO_WITNESS.test(cause) || (JOIN_FAILED.test(cause) && (!machine.hasServed || machine.suffered.has('removal')))
     if (!isExcused && !isRefusal && !this.isScripted) this.violate('exit', `${machine.name}: ${cause}`)
   }
 }

@@ -7,6 +7,7 @@ import type { Machine } from '../machine.js'
 import type { Operator } from '../operator.js'
 import { forceFrom } from './force.js'
 import { replaceByHand } from './members.js'
+import { noteLoss, outdateCopy, partnerOf } from './pair.js'
 import { restore, salvage, saveBackup } from './restore.js'
 
 /** Follows `REPLACE_BY_HAND`. The supervisor starts the other members. */
@@ -14,6 +15,7 @@ export async function treatDamage(op: Operator, machine: Machine): Promise<void>
   const { world } = op
   const others = world.machines.filter((each) => each !== machine && each.hasServed)
   if (others.length === 0) return restore(op, (world.random.chance(50) && (await salvage(op, machine))) || op.backup!)
+  if (partnerOf(op, machine)?.hasServed === true) return replaceByHand(op, machine)
   // A voter of two has every acknowledged write. A replica may lag.
   const survivor = others.find(({ isReplica }) => !isReplica) ?? others[0]!
   const list = await op.world.admin.call(survivor, CLUSTER.memberList, new etcdserverpb.MemberListRequest())
@@ -65,6 +67,7 @@ export async function corrupt(op: Operator, directoryOf: (machine: Machine) => s
   machine.suffered.add('corruption').add('removal')
   if (zeroes) content.fill(0, sector, sector + 512)
   else content[position]! ^= 1 << random.below(8)
+  noteLoss(op, machine)
   machine.kill()
   await op.until(`${machine.name} to read all its data`, async () => {
     const hash = await op.world.admin.call(machine, MAINTENANCE.hashKv, new etcdserverpb.HashKVRequest())
@@ -83,12 +86,14 @@ export async function revert(op: Operator): Promise<void> {
   for (let left = world.random.pick([1, 5]); left > 0; left--) await op.repair()
   const id = machine.process?.server.memberId
   await machine.stop()
+  await outdateCopy(op, machine)
   // The loss goes unnoticed if the leader fails too, so the others must have all that this member has acknowledged.
   for (const other of op.voters.length > 2 ? op.voters.filter((each) => each !== machine) : [])
     await op.until(`${other.name} to catch up`, async () => (await op.recorded(other)) !== undefined)
   world.note('fault', `${machine.name} (${id?.toString(16)}) gets an old copy of its disks`)
   world.count('runbook: old copy')
   machine.suffered.add('old copy').add('removal')
+  noteLoss(op, machine)
   machine.disks = copy
   machine.start()
   op.treated = machine

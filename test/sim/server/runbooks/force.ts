@@ -5,6 +5,7 @@ import { DATA_DIR } from '../disks.js'
 import { LEARNER_READS, type Machine } from '../machine.js'
 import type { Operator } from '../operator.js'
 import { addMember } from './members.js'
+import { hasAllWrites, partnerOf, tryFormerPartner } from './pair.js'
 import { resume } from './restore.js'
 
 /** docs/operating/lost-majority.md, "With the data of one member". */
@@ -18,11 +19,17 @@ export async function loseMajority(op: Operator): Promise<void> {
   await forceFrom(op, survivor)
 }
 
-/** `promised`: the revision that must be kept. By default it is the last one that the survivor has reported. */
+/**
+ * `promised`: the revision that must be kept. By default it is the last one that the survivor has reported. With a
+ * witness, the record says whether the survivor has all of them.
+ */
 export async function forceFrom(op: Operator, survivor: Machine, promised?: number): Promise<void> {
   const { world } = op
   const others = world.machines.filter((machine) => machine !== survivor)
+  const partner = partnerOf(op, survivor)
+  op.loss = undefined
   await Promise.all(world.machines.map((machine) => machine.stop()))
+  if (partner !== undefined) promised = hasAllWrites(op, survivor) ? world.ledger.reportedBy() : undefined
   const { changes, revision } = world.ledger
   const heritage = { changes, keptRevision: Math.min(revision, promised ?? world.ledger.reportedBy(survivor.name)) }
   world.endLedger()
@@ -34,6 +41,7 @@ export async function forceFrom(op: Operator, survivor: Machine, promised?: numb
     await force(op, survivor)
   }
   await resume(op, heritage)
+  if (partner !== undefined) await tryFormerPartner(op, survivor, partner)
   for (const machine of others.toSorted((a, b) => Number(a.isReplica) - Number(b.isReplica))) {
     world.machines.push(machine)
     machine.suffered.add('removal')

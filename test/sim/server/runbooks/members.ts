@@ -6,15 +6,17 @@ import { strike } from '../faults.js'
 import { execute, put } from '../kv.js'
 import type { Machine } from '../machine.js'
 import type { Operator } from '../operator.js'
+import { awaitSurvivor, isPair, noteLoss } from './pair.js'
 
 /** docs/operating/cluster.md, "Replace a member". */
 export async function loseDisk(op: Operator, victim?: Machine): Promise<void> {
   const { world } = op
-  if (op.voters.length < 3) return
+  if (op.voters.length < 3 && !isPair(op)) return
   const machine = op.damaged ?? victim ?? world.random.pick(world.machines)
   op.treated = machine
   world.count('runbook: replace')
   machine.suffered.add('removal')
+  noteLoss(op, machine)
   machine.wipe()
   await op.dawdle()
   // With `auto`, an empty member may bootstrap only together with all others.
@@ -29,7 +31,7 @@ export async function loseDisk(op: Operator, victim?: Machine): Promise<void> {
 export async function startEmpty(op: Operator): Promise<void> {
   const { world, voters } = op
   const { random, scenario } = world
-  if (voters.length < 3 || op.damaged !== undefined) return
+  if ((voters.length < 3 && !isPair(op)) || op.damaged !== undefined) return
   const machine = random.pick(voters)
   await random.pick(voters.filter((each) => each !== machine)).stop()
   for (let left = 3; left > 0; left--) await execute(world, world.admin, machine, { steps: [put(world, 'k/probe')] })
@@ -40,6 +42,7 @@ export async function startEmpty(op: Operator): Promise<void> {
   world.note('fault', `${machine.name} loses its disks`)
   world.count('runbook: empty start')
   machine.suffered.add('empty start').add('removal')
+  noteLoss(op, machine)
   machine.wipe()
   // With other members in the list, `new` would bootstrap another cluster.
   const isInitial = op.flags('new').every((flag) => machine.flags.includes(flag))
@@ -54,7 +57,9 @@ export async function startEmpty(op: Operator): Promise<void> {
 export async function replaceByHand(op: Operator, machine: Machine): Promise<void> {
   op.world.note('operator', `replaces ${machine.name}`)
   machine.suffered.add('removal')
+  noteLoss(op, machine)
   machine.wipe()
+  if (!(await awaitSurvivor(op, machine))) return
   await removeMember(op, machine)
   await addMember(op, machine)
 }

@@ -1,0 +1,96 @@
+// Two real servers and a witness under faults and runbooks (docs/internals/testing.md). witness.test.ts scripts single
+// situations, and times them.
+//
+// Runs: long, computing
+import { hasFixedSeeds, seedsToRun } from '#support/base.js'
+import { matches } from '#support/match.js'
+import { BASE_FLAGS, type FixedScenario } from './server/scenario.js'
+import { type SimulateOptions, Sweep, replayCommand, simulate } from './server/simulate.js'
+import { WITNESS_TALLIED } from './server/tally.js'
+import { WITNESS_PATHS } from './server/witness.js'
+
+/** Freely drawn scenarios. A search gives a process many, since the first ones run on cold code. */
+const DRAWN = hasFixedSeeds() ? 2 : 40
+/** Seeds that each scenario may take to reach its paths, or to find its bug. */
+const TRIES_MAX = 30
+
+const PAIR: FixedScenario = {
+  hasWitness: true,
+  members: 2,
+  durationMs: 3000,
+  faultGapMs: 1500,
+  hasAuth: false,
+  hasEarlyFaults: false,
+  flags: BASE_FLAGS,
+  bucket: { roundTripMs: 50, troublePercent: 0 },
+}
+const TROUBLED: FixedScenario = { ...PAIR, durationMs: 20_000, bucket: { roundTripMs: 50, troublePercent: 25 } }
+
+/** Short scenarios, each with the rare paths that it must reach and the faults that it must judge, at any timing. */
+const AIMED: readonly [FixedScenario, readonly string[]][] = [
+  [
+    { ...TROUBLED, features: ['partition', 'kill', 'locks'] },
+    ['claim by a leader', 'claim by a candidate', 'released', 'swap refused', 'swap of unknown outcome'],
+  ],
+  [{ ...TROUBLED, features: ['pause', 'kill'] }, ['swap after its timeout']],
+  [{ ...PAIR, durationMs: 15_000, faultGapMs: 6000, features: ['hung disk'] }, ['resigned for a stalled log']],
+  [{ ...PAIR, features: ['changed flag'] }, ['changed flag', 'ticket erased']],
+  [{ ...PAIR, features: ['replace'] }, ['replace', 'replaced beside a lone voter']],
+  [{ ...PAIR, features: ['empty start'] }, ['empty start', 'stale voter forced']],
+  [{ ...PAIR, features: ['old copy'] }, ['old copy']],
+  [{ ...PAIR, features: ['corrupt log'] }, ['corrupt log']],
+  [{ ...PAIR, features: ['restore', 'kill', 'bucket cut off'] }, ['restore', 'bucket cut off']],
+  [
+    { ...PAIR, features: ['force the stale voter', 'expired credentials'] },
+    [
+      'force the stale voter',
+      'expired credentials',
+      'partner returns after forcing',
+      'refused: forcing without the witness',
+    ],
+  ],
+]
+
+/** Planted bugs, each with the rule that must report it. witness.test.ts finds one more. */
+const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
+  { bug: 'the ticket is not erased on disk', scenario: { ...PAIR, features: ['scale'] }, finding: /^stale ticket/ },
+  {
+    bug: 'one of two voters keeps its ID without its disk',
+    scenario: { ...PAIR, state: 'new', features: ['empty start'] },
+    finding: /^(?!exception|exit|liveness)/,
+  },
+  {
+    bug: 'forcing leaves the record',
+    scenario: { ...PAIR, features: ['force the stale voter'] },
+    finding: /^two clusters/,
+  },
+  {
+    bug: 'a refused swap counts as done',
+    scenario: { ...PAIR, durationMs: 10_000, bucket: { roundTripMs: 1500, troublePercent: 0 }, features: ['partition'] },
+    finding: /^two claims/,
+  },
+]
+
+const seeds = seedsToRun(DRAWN)
+const sweep = new Sweep()
+// The search learns of a failure only when this file ends.
+for (const seed of seeds) if (sweep.failed.length === 0) await sweep.run(seed, { scenario: { hasWitness: true } })
+const isMissing = (name: string): boolean => !sweep.reached.has(name) && sweep.tally.runsOf('judged', name) === 0
+for (const [scenario, paths] of hasFixedSeeds() ? AIMED : [])
+  for (let seed = 1; seed <= TRIES_MAX && paths.some(isMissing); seed++) await sweep.run(seed, { scenario })
+
+const found: [string, string, RegExp][] = []
+for (const options of hasFixedSeeds() ? SEARCHES : []) {
+  let [seed, violation] = [0, undefined as string | undefined]
+  while (violation === undefined && seed < TRIES_MAX) [violation] = (await simulate(++seed, options)).violations
+  found.push([replayCommand(seed, options), violation ?? 'exception: nothing was found', options.finding])
+}
+
+// Loaded last, as in server.test.ts.
+const { default: t } = await import('tap')
+t.same(sweep.failed, [], `${seeds.length} seeds keep the guarantees`)
+if (hasFixedSeeds()) {
+  const wanted = [...Object.keys(WITNESS_PATHS), ...WITNESS_TALLIED, ...AIMED.flatMap(([, paths]) => paths)]
+  t.same(wanted.filter(isMissing), [], 'every rare path is reached, and every fault and runbook is judged')
+}
+for (const [command, violation, finding] of found) matches(t, violation, finding, command)

@@ -1,0 +1,45 @@
+// Planted bugs in the code around the witness's rules: its disk, its start and its requests (pairs.test.ts).
+
+import { PublishedVoters } from '#src/member/cluster/published-voters.js'
+import { decodeRecord } from '#src/member/witness/record.js'
+import { WitnessRequests } from '#src/member/witness/requests.js'
+import { Wal } from '#src/storage/wal/wal.js'
+import { Bucket } from './bucket.js'
+import { patch } from './patch.js'
+
+export const WITNESS_BUGS = {
+  'the ticket is not erased on disk': () => patch(WitnessRequests.prototype, 'eraseTicket', () => async () => undefined),
+  'one of two voters keeps its ID without its disk': () => patch(PublishedVoters.prototype, 'has', () => () => false),
+  'forcing leaves the record': () =>
+    patch(
+      Bucket.prototype,
+      'storeOf',
+      (storeOf) =>
+        function (this: Bucket, ...args) {
+          const store = storeOf.apply(this, args)
+          // Only forcing writes a record without a term.
+          const swap: typeof store.swap = async (name, tag, bytes, signal) =>
+            decodeRecord(bytes)?.term === 0 || store.swap(name, tag, bytes, signal)
+          return { ...store, swap }
+        },
+    ),
+  'a refused swap counts as done': () =>
+    patch(
+      WitnessRequests.prototype,
+      'run',
+      (run) =>
+        async function (this: WitnessRequests, request) {
+          const response = await run.call(this, request)
+          return response === 'refused' ? 'done' : response
+        },
+    ),
+  'the commit index is not synced before the ticket': () =>
+    patch(
+      Wal.prototype,
+      'append',
+      (append) =>
+        async function (this: Wal, hardState, entries, ...rest) {
+          if (hardState !== undefined || entries.length > 0) await append.call(this, hardState, entries, ...rest)
+        },
+    ),
+}
