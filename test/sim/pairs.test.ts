@@ -6,8 +6,10 @@ import { hasFixedSeeds, seedsToRun } from '#support/base.js'
 import { matches } from '#support/match.js'
 import { BASE_FLAGS, type FixedScenario } from './server/scenario.js'
 import { type SimulateOptions, Sweep, replayCommand, simulate } from './server/simulate.js'
+import { Stage } from './server/stage.js'
 import { WITNESS_TALLIED } from './server/tally.js'
 import { WITNESS_PATHS } from './server/witness.js'
+import type { World } from './server/world.js'
 
 /** Freely drawn scenarios. A search gives a process many, since the first ones run on cold code. */
 const DRAWN = hasFixedSeeds() ? 2 : 40
@@ -25,6 +27,7 @@ const PAIR: FixedScenario = {
   bucket: { roundTripMs: 50, troublePercent: 0 },
 }
 const TROUBLED: FixedScenario = { ...PAIR, durationMs: 20_000, bucket: { roundTripMs: 50, troublePercent: 25 } }
+const DISTANT: FixedScenario = { ...PAIR, durationMs: 15_000, bucket: { roundTripMs: 600, troublePercent: 0 } }
 
 /** Short scenarios, each with the rare paths that it must reach and the faults that it must judge, at any timing. */
 const AIMED: readonly [FixedScenario, readonly string[]][] = [
@@ -32,7 +35,7 @@ const AIMED: readonly [FixedScenario, readonly string[]][] = [
     { ...TROUBLED, features: ['partition', 'kill', 'locks'] },
     ['claim by a leader', 'claim by a candidate', 'released', 'swap refused', 'swap of unknown outcome'],
   ],
-  [{ ...TROUBLED, features: ['pause', 'kill'] }, ['swap after its timeout']],
+  [{ ...DISTANT, aimedPercent: 40, features: ['kill'] }, ['swap after its timeout']],
   [{ ...PAIR, durationMs: 15_000, faultGapMs: 6000, features: ['hung disk'] }, ['resigned for a stalled log']],
   [{ ...PAIR, features: ['changed flag'] }, ['changed flag', 'ticket erased']],
   [{ ...PAIR, features: ['replace'] }, ['replace', 'replaced beside a lone voter']],
@@ -51,7 +54,25 @@ const AIMED: readonly [FixedScenario, readonly string[]][] = [
   ],
 ]
 
-/** Planted bugs, each with the rule that must report it. witness.test.ts finds one more. */
+/** The next write syncs the commit index too, and a drawn run always has one. */
+async function losePowerAtOnce(world: World): Promise<void> {
+  const stage = new Stage(world)
+  const machines = await stage.bootstrapOnce(2)
+  const isProtected = () => machines.every(({ isServing, witness }) => isServing && witness?.state === 'protected')
+  await stage.until('a protected pair', isProtected)
+  // A start without the flag voids the tickets.
+  for (const flags of [[], undefined]) {
+    await Promise.all(machines.map((machine) => machine.stop()))
+    await Promise.all(machines.map((machine) => stage.serve(Object.assign(machine, { witnessFlags: flags }))))
+  }
+  await stage.until('a protected pair', isProtected)
+  for (const machine of machines) machine.cutPower(0)
+  await world.timeline.sleep(100)
+  await stage.serve(world.random.pick(machines))
+}
+const QUIET = { scenario: { ...PAIR, features: [] }, script: losePowerAtOnce }
+
+/** Planted bugs, each with the rule that must report it. */
 const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
   { bug: 'the ticket is not erased on disk', scenario: { ...PAIR, features: ['scale'] }, finding: /^stale ticket/ },
   {
@@ -69,6 +90,7 @@ const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
     scenario: { ...PAIR, durationMs: 10_000, bucket: { roundTripMs: 1500, troublePercent: 0 }, features: ['partition'] },
     finding: /^two claims/,
   },
+  { bug: 'the commit index is not synced before the ticket', ...QUIET, finding: /still waiting for members to serve/ },
 ]
 
 const seeds = seedsToRun(DRAWN)
@@ -78,6 +100,8 @@ for (const seed of seeds) if (sweep.failed.length === 0) await sweep.run(seed, {
 const isMissing = (name: string): boolean => !sweep.reached.has(name) && sweep.tally.runsOf('judged', name) === 0
 for (const [scenario, paths] of hasFixedSeeds() ? AIMED : [])
   for (let seed = 1; seed <= TRIES_MAX && paths.some(isMissing); seed++) await sweep.run(seed, { scenario })
+
+for (const seed of hasFixedSeeds() ? [1, 2, 3] : []) await sweep.run(seed, QUIET)
 
 const found: [string, string, RegExp][] = []
 for (const options of hasFixedSeeds() ? SEARCHES : []) {
