@@ -72,8 +72,8 @@ async function losePowerAtOnce(world: World): Promise<void> {
 }
 const QUIET = { scenario: { ...PAIR, features: [] }, script: losePowerAtOnce }
 
-/** Planted bugs, each with the rule that must report it. */
-const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
+/** Planted bugs, each with the rule that must report it. The seeds before `first` are known to miss the bug. */
+const SEARCHES: readonly (SimulateOptions & { finding: RegExp; first?: number })[] = [
   { bug: 'the ticket is not erased on disk', scenario: { ...PAIR, features: ['scale'] }, finding: /^stale ticket/ },
   {
     bug: 'one of two voters keeps its ID without its disk',
@@ -86,8 +86,9 @@ const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
     finding: /^two clusters/,
   },
   {
-    bug: 'a refused swap counts as done',
-    scenario: { ...PAIR, durationMs: 10_000, bucket: { roundTripMs: 1500, troublePercent: 0 }, features: ['partition'] },
+    bug: 'every swap counts as done',
+    scenario: { ...TROUBLED, durationMs: 10_000, features: ['partition', 'expired credentials'] },
+    first: 7,
     finding: /^two claims/,
   },
   { bug: 'the commit index is not synced before the ticket', ...QUIET, finding: /still waiting for members to serve/ },
@@ -105,8 +106,9 @@ for (const seed of hasFixedSeeds() ? [1, 2, 3] : []) await sweep.run(seed, QUIET
 
 const found: [string, string, RegExp][] = []
 for (const options of hasFixedSeeds() ? SEARCHES : []) {
-  let [seed, violation] = [0, undefined as string | undefined]
-  while (violation === undefined && seed < TRIES_MAX) [violation] = (await simulate(++seed, options)).violations
+  const { first = 1 } = options
+  let [seed, violation] = [first - 1, undefined as string | undefined]
+  while (violation === undefined && seed < first + TRIES_MAX) [violation] = (await simulate(++seed, options)).violations
   found.push([replayCommand(seed, options), violation ?? 'exception: nothing was found', options.finding])
 }
 

@@ -10,8 +10,8 @@ import type { ProcessClock, Timeline } from '../client/clock.js'
 const USUAL_URL = 's3://bucket/pair'
 export const WITNESS = `--quorate-witness=${USUAL_URL}`
 
-/** Longest time for which a request is held up on its way. It is beyond all timeouts. */
-const LATE_MS_MAX = 12_000
+/** Longest times for which a request is held up: until the partner's overtakes it, and beyond all timeouts. */
+const LATE_MS_MAX = [1500, 3000, 12_000]
 
 export class Bucket {
   /** Objects by their URL. */
@@ -57,7 +57,8 @@ export class Bucket {
       new Promise((resolve, reject) => {
         const timeline = this.#timeline
         const hasTrouble = (): boolean => this.#random.below(swaps > 0 ? 100 : 500) < this.troublePercent
-        const delayMs = (): number => this.roundTripMs / 2 + (hasTrouble() ? this.#random.below(LATE_MS_MAX) : 0)
+        const delayMs = (): number =>
+          this.roundTripMs / 2 + (hasTrouble() ? this.#random.below(this.#random.pick(LATE_MS_MAX)) : 0)
         const respond = (settle: () => void): void => {
           if (!hasTrouble()) timeline.after(delayMs(), () => this.cut.has(host) || clock.run(settle))
         }

@@ -19,16 +19,25 @@ type Begin = (world: World, victim: Machine, hit: () => void) => (() => void) | 
 /** One direction between two machines. */
 export type Link = readonly [Machine, Machine]
 
-/** Adds links to a set of the network. A link returns when the last fault that has marked it ends. */
-export const markLinks = (world: World, links: Set<string>, pairs: readonly Link[], hit?: () => void): (() => void) => {
-  const cut = { links, hit, names: pairs.map(([from, to]) => `${from.host}>${to.host}`) }
+/** Adds names to a set of the network or the bucket. A name leaves it when the last fault that has added it ends. */
+function mark(world: World, links: Set<string>, names: readonly string[], hit?: () => void): () => void {
+  const cut = { links, hit, names }
   world.cuts.add(cut)
-  for (const name of cut.names) links.add(name)
-  world.network.resetRejected()
+  for (const name of names) links.add(name)
   return () => {
     world.cuts.delete(cut)
     const kept = [...world.cuts].flatMap((other) => (other.links === links ? other.names : []))
-    for (const name of cut.names) if (!kept.includes(name)) links.delete(name)
+    for (const name of names) if (!kept.includes(name)) links.delete(name)
+  }
+}
+
+/** Adds links to a set of the network, until the returned function is called. */
+export const markLinks = (world: World, links: Set<string>, pairs: readonly Link[], hit?: () => void): (() => void) => {
+  const names = pairs.map(([from, to]) => `${from.host}>${to.host}`)
+  const end = mark(world, links, names, hit)
+  world.network.resetRejected()
+  return () => {
+    end()
     world.network.retransmit()
   }
 }
@@ -70,12 +79,13 @@ const onDisks =
 /** Keeps one host or all from using the bucket. That has an effect if a request is made meanwhile. */
 const onBucket =
   (hosts: 'cut' | 'refused'): Begin =>
-  ({ bucket, machines, random }, victim, hit) => {
+  (world, victim, hit) => {
+    const { bucket, machines, random } = world
     const { requests } = bucket
-    const victims = random.chance(25) ? [...machines] : [victim]
-    for (const { host } of victims) bucket[hosts].add(host)
+    const names = (random.chance(25) ? machines : [victim]).map(({ host }) => host)
+    const end = mark(world, bucket[hosts], names)
     return () => {
-      for (const { host } of victims) bucket[hosts].delete(host)
+      end()
       if (bucket.requests > requests) hit()
     }
   }

@@ -297,9 +297,9 @@ export class Machine {
             shrinkOptions(scenario, options),
           ],
           beforeOpen: async (member) => {
-this.#member = member
-this.#memberClock = clock
-},
+            this.#member = member
+            this.#memberClock = clock
+          },
         },
         metrics: (this.#metrics = new MetricsRegistry()),
         logger,

@@ -219,7 +219,8 @@ export function drawScenario(random: SeededRandom, fixed: FixedScenario = {}): S
   const hasAuth = fixed.hasAuth ?? random.chance(30)
   if (!hasAuth) features.delete('users')
   const isFree = fixed.features === undefined
-  const members = fixed.members ?? random.pick(hasWitness ? [1, 2, 2, 2, 2, 2, 2, 2, 3] : [1, 1, 2, 3, 3, 3, 3, 3, 3, 3, 4, 5])
+  const members =
+    fixed.members ?? random.pick(hasWitness ? [1, 2, 2, 2, 2, 2, 2, 2, 3] : [1, 1, 2, 3, 3, 3, 3, 3, 3, 3, 4, 5])
   const outage = isFree && !hasWitness && members >= 3 && random.chance(60) ? random.pick(OUTAGES) : undefined
   // Outages have no promised times without fast failover.
   const slowFailoverPercent = outage === undefined ? 25 : 5

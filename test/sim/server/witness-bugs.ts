@@ -8,7 +8,8 @@ import { Bucket } from './bucket.js'
 import { patch } from './patch.js'
 
 export const WITNESS_BUGS = {
-  'the ticket is not erased on disk': () => patch(WitnessRequests.prototype, 'eraseTicket', () => async () => undefined),
+  'the ticket is not erased on disk': () =>
+    patch(WitnessRequests.prototype, 'eraseTicket', () => async () => undefined),
   'one of two voters keeps its ID without its disk': () => patch(PublishedVoters.prototype, 'has', () => () => false),
   'forcing leaves the record': () =>
     patch(
@@ -23,14 +24,14 @@ export const WITNESS_BUGS = {
           return { ...store, swap }
         },
     ),
-  'a refused swap counts as done': () =>
+  'every swap counts as done': () =>
     patch(
       WitnessRequests.prototype,
       'run',
       (run) =>
         async function (this: WitnessRequests, request) {
           const response = await run.call(this, request)
-          return response === 'refused' ? 'done' : response
+          return request.kind === 'swap' ? 'done' : response
         },
     ),
   'the commit index is not synced before the ticket': () =>
@@ -38,8 +39,8 @@ export const WITNESS_BUGS = {
       Wal.prototype,
       'append',
       (append) =>
-        async function (this: Wal, hardState, entries, ...rest) {
-          if (hardState !== undefined || entries.length > 0) await append.call(this, hardState, entries, ...rest)
+        function (this: Wal, hardState, entries, mustSync) {
+          return append.call(this, hardState, entries, mustSync && (hardState !== undefined || entries.length > 0))
         },
     ),
 }

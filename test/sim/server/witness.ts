@@ -46,7 +46,8 @@ export function followClaims(world: World): () => void {
           if (isAlone || !this.isAlone) return
           world.count(`claim by a ${role}`)
           const alone = world.machines.filter(({ witness }) => witness?.state === 'alone')
-          if (alone.length > 1) world.violate('two claims', `${alone.map(({ name }) => name).join(' and ')} serve alone`)
+          if (alone.length > 1)
+            world.violate('two claims', `${alone.map(({ name }) => name).join(' and ')} serve alone`)
         },
     ),
     patch(

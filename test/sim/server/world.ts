@@ -430,7 +430,9 @@ export class World {
     this.count(`exit: ${cause.replace(/\b[\da-f]*\d[\da-f]*\b/g, 'N')}`)
     const isExcused = EXCUSED_EXITS.some(([fault, causes]) => machine.suffered.has(fault) && causes.test(cause))
     const isRefusal =
-      NO_ROOM.test(cause) || NO_WITNESS.test(cause) || (JOIN_FAILED.test(cause) && (!machine.hasServed || machine.suffered.has('removal')))
+      NO_ROOM.test(cause) ||
+      NO_WITNESS.test(cause) ||
+      (JOIN_FAILED.test(cause) && (!machine.hasServed || machine.suffered.has('removal')))
     if (!isExcused && !isRefusal && !this.isScripted) this.violate('exit', `${machine.name}: ${cause}`)
   }
 }

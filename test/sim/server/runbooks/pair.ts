@@ -41,7 +41,11 @@ export function noteLoss(op: Operator, machine: Machine): void {
   const isProtected = [machine, partner].every(({ witness }) => witness?.state === 'protected')
   // A claim that is on its way ends the protection without anyone's knowing.
   const isFree = bucket.record?.holder === 'free' && bucket.swapsInFlight === 0
-  op.loss = { machine, id: machine.member?.id, wasProtected: partner.witness?.state === 'alone' || (isProtected && isFree) }
+  op.loss = {
+    machine,
+    id: machine.member?.id,
+    wasProtected: partner.witness?.state === 'alone' || (isProtected && isFree),
+  }
 }
 
 /** Reports whether the records show that no other member has served without `machine` since it last caught up. */
