@@ -20,6 +20,7 @@ export const WITNESS_PATHS: Readonly<Record<string, RegExp>> = {
   'claim by a leader': /^claim by a leader/,
   'claim by a candidate': /^claim by a candidate/,
   released: /^log: released the witness/,
+  'protection kept': /^protection kept/,
   'swap refused': /^swap refused/,
   'swap of unknown outcome': /^swap of unknown outcome/,
   'swap after its timeout': /^swap after its timeout/,

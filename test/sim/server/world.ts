@@ -24,6 +24,7 @@ import { type Machine, textOf } from './machine.js'
 import { Network } from './network.js'
 import { Operator } from './operator.js'
 import { tryOutages } from './outages.js'
+import { tryProtection } from './runbooks/pair.js'
 import { type FixedScenario, type Scenario, drawScenario } from './scenario.js'
 import { cacheBytesOf } from './shrunk.js'
 import { TALLIED, type Tallied, WITNESS_TALLIED } from './tally.js'
@@ -189,6 +190,7 @@ export class World {
     await bootstrapped
     this.beginLedger(undefined, this.firstRevision)
     await operator.run()
+    await tryProtection(operator)
     await tryOutages(operator)
     await leaveBehind(operator)
     await interrupt(operator)

@@ -117,6 +117,12 @@ export async function scale(op: Operator): Promise<void> {
   }
   const machine = op.damaged ?? random.pick(machines)
   if (op.voters.length === 1 && !machine.isReplica) return
+  return retire(op, machine)
+}
+
+/** Removes a member, and takes its machine away. */
+export async function retire(op: Operator, machine: Machine): Promise<void> {
+  const { world } = op
   world.count('runbook: remove a member')
   machine.suffered.add('removal')
   // `quorate leave` comes with a stop: a member with `auto` or `join` would join again at its next start.
@@ -128,7 +134,7 @@ export async function scale(op: Operator): Promise<void> {
   const hasLeft = (): boolean => !machine.isServing || machine.process?.server.memberId !== id
   if (world.random.chance(50)) await op.until(`${machine.name} to stop after its removal`, hasLeft)
   machine.wipe()
-  machines.splice(machines.indexOf(machine), 1)
+  world.machines.splice(world.machines.indexOf(machine), 1)
 }
 
 /** Adds a read replica, unless there is one. */

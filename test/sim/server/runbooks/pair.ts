@@ -6,10 +6,11 @@
 
 import type { MemberId } from '#src/base/index.js'
 import { beginFault, bothWays, markLinks } from '../faults.js'
-import { execute, put } from '../kv.js'
+import { execute, get, put } from '../kv.js'
 import type { Machine } from '../machine.js'
 import type { Operator } from '../operator.js'
 import { forceFrom } from './force.js'
+import { addMember, retire } from './members.js'
 
 /** Statuses of a voter that cannot go on without its partner's data. */
 const WAITS = /waits for|not yet agreed|is not used/
@@ -33,18 +34,45 @@ export const partnerOf = ({ world, voters }: Operator, machine: Machine): Machin
 
 export const isPair = (op: Operator): boolean => partnerOf(op, op.voters[0]!) !== undefined
 
+/** A claim that is on its way ends the protection without any member's knowing. */
+const isProtected = ({ world: { bucket }, voters }: Operator): boolean =>
+  voters.every(({ witness }) => witness?.state === 'protected') &&
+  bucket.record?.holder === 'free' &&
+  bucket.swapsInFlight === 0
+
+/** Whatever has happened, a cluster with two voters becomes protected, and one of them then serves without the other. */
+export async function tryProtection(op: Operator): Promise<void> {
+  const { world } = op
+  if (!world.scenario.hasWitness || op.damaged !== undefined) return
+  world.expectRecovery(op)
+  const settle = world.disturb()
+  while (op.voters.length !== 2) {
+    await (op.voters.length > 2 ? retire(op, op.anyVoter) : addMember(op, op.newMachine()))
+    await op.repair()
+  }
+  await op.until('the protection of the pair', () => isProtected(op))
+  const victim = op.anyVoter
+  const survivor = partnerOf(op, victim)!
+  world.note('fault', `${victim.name} fails beside ${survivor.name}, which is protected`)
+  const stopped = victim.stop()
+  for (const machine of world.random.pick([[victim], op.voters])) machine.cutPower(world.random.below(3000))
+  await stopped
+  const read = () => execute(world, world.admin, survivor, { steps: [get({ key: 'k/probe' })] })
+  await op.until(`${survivor.name} to serve without ${victim.name}`, async () => typeof (await read()) !== 'string')
+  world.count('protection kept')
+  victim.start()
+  settle()
+  await op.repair()
+}
+
 /** Called in the turn in which `machine` loses its data. */
 export function noteLoss(op: Operator, machine: Machine): void {
   const partner = partnerOf(op, machine)
   if (partner === undefined || op.loss?.machine === machine) return
-  const { bucket } = op.world
-  const isProtected = [machine, partner].every(({ witness }) => witness?.state === 'protected')
-  // A claim that is on its way ends the protection without anyone's knowing.
-  const isFree = bucket.record?.holder === 'free' && bucket.swapsInFlight === 0
   op.loss = {
     machine,
     id: machine.member?.id,
-    wasProtected: partner.witness?.state === 'alone' || (isProtected && isFree),
+    wasProtected: partner.witness?.state === 'alone' || isProtected(op),
   }
 }
 
@@ -120,7 +148,7 @@ export async function outdateCopy(op: Operator, machine: Machine): Promise<void>
     if (record !== undefined && record.index >= index && [partner.member!.id, 'free'].includes(record.holder)) return
     machine.start()
     await op.repair()
-    await op.until('the release', () => op.voters.every(({ witness }) => witness?.state === 'protected'))
+    await op.until('the release', () => isProtected(op))
     await machine.stop()
   }
 }
