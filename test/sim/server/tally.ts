@@ -34,14 +34,14 @@ export class Tally {
     return this.#runs.get(`${stage}: ${name}`) ?? 0
   }
 
-  get #names(): Tallied[] {
+  #names(): Tallied[] {
     return [...TALLIED, ...WITNESS_TALLIED.filter((name) => this.runsOf('drawn', name) > 0)]
   }
 
   /** Faults that were never judged, although there were enough runs. */
   get neglected(): Tallied[] {
     const isDue = (name: Tallied) => this.#freeRuns >= ENOUGH_RUNS || this.runsOf('drawn', name) >= ENOUGH_DRAWS
-    return this.#names.filter((name) => this.runsOf('judged', name) === 0 && isDue(name))
+    return this.#names().filter((name) => this.runsOf('judged', name) === 0 && isDue(name))
   }
 
   render(): string {
@@ -50,7 +50,7 @@ export class Tally {
     const cellsOf = (name: Tallied): number[] => STAGES.map((stage) => this.runsOf(stage, name))
     return [
       row(STAGES),
-      ...this.#names.map((name) => row(cellsOf(name), name)),
+      ...this.#names().map((name) => row(cellsOf(name), name)),
       ...[...this.#runs].flatMap(([mark, runs]) => (mark.startsWith('not judged') ? row([runs], mark) : [])),
       ...this.neglected.map((name) => `NEVER JUDGED: ${name}`),
     ].join('\n')
