@@ -29,7 +29,11 @@ export async function forceFrom(op: Operator, survivor: Machine, promised?: numb
   const partner = partnerOf(op, survivor)
   op.loss = undefined
   await Promise.all(world.machines.map((machine) => machine.stop()))
-  if (partner !== undefined) promised = hasAllWrites(op, survivor) ? world.ledger.reportedBy() : undefined
+  if (partner !== undefined) {
+    promised = hasAllWrites(op, survivor) ? world.ledger.reportedBy() : undefined
+    // Their remedies are obsolete, and would replace the partner a second time while it is added.
+    partner.exits = []
+  }
   const { changes, revision } = world.ledger
   const heritage = { changes, keptRevision: Math.min(revision, promised ?? world.ledger.reportedBy(survivor.name)) }
   world.endLedger()
