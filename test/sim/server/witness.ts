@@ -13,7 +13,7 @@ import type { Machine } from './machine.js'
 import { patch } from './patch.js'
 import type { World } from './world.js'
 
-export const TICKET_PATH = `${DATA_DIR}/member/snap/${TICKET_FILE}`
+const TICKET_PATH = `${DATA_DIR}/member/snap/${TICKET_FILE}`
 
 /** Paths that the fixed seeds of pairs.test.ts must reach. */
 export const WITNESS_PATHS: Readonly<Record<string, RegExp>> = {
