@@ -46,6 +46,10 @@ export class Bucket {
     return object && decodeRecord(object.bytes)
   }
 
+  deleteRecord(): void {
+    this.objects.delete(`${USUAL_URL}/witness`)
+  }
+
   /** The records below all prefixes. */
   get records(): WitnessRecord[] {
     return [...this.objects.values()].flatMap(({ bytes }) => decodeRecord(bytes) ?? [])

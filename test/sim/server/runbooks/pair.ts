@@ -50,7 +50,13 @@ export async function tryProtection(op: Operator): Promise<void> {
     await (op.voters.length > 2 ? retire(op, op.anyVoter) : addMember(op, op.newMachine()))
     await op.repair()
   }
-  await op.until('the protection of the pair', () => isProtected(op))
+  await op.until('the protection of the pair', () => {
+    // A member with a ticket from another prefix leaves the record of an abandoned or restored cluster alone.
+    const isForeign = world.bucket.record?.clusterId !== op.voters[0]!.member!.clusterId
+    const isReported = op.voters.some(({ witness }) => witness?.text.includes('another cluster has written'))
+    if (isForeign && isReported && world.scenario.features.has('changed flag')) world.bucket.deleteRecord()
+    return isProtected(op)
+  })
   const victim = op.anyVoter
   const survivor = partnerOf(op, victim)!
   world.note('fault', `${victim.name} fails beside ${survivor.name}, which is protected`)
