@@ -100,9 +100,10 @@ export async function openData(
     await started.log.append({ ...hardState, commit: state.applied.index }, [])
   const whole = withoutInterruptedForce(started, state.applied.index)
   const isForced = config.forceNewCluster && !started.isNew
-  if (isForced && witnessStore !== undefined) await takeWitnessFromPartner(witnessStore, started.clusterId, env)
-  // Without the witness, Raft would store a change of voters and keep the ticket. So would forcing a new cluster.
-  if (dataDir.isOnDisk && (isForced || witnessStore === undefined)) await eraseTicket(dataDir.fs, config.snapDir)
+  if (isForced && witnessStore !== undefined) {
+    await takeWitnessFromPartner(witnessStore, started.clusterId, env)
+    if (dataDir.isOnDisk) await eraseTicket(dataDir.fs, config.snapDir)
+  }
   return { store, backend, state, started: isForced ? await forceNewCluster(whole, state, env.logger) : whole }
 }
 

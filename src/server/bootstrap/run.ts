@@ -32,6 +32,7 @@ import {
 import { setOldDataAside } from './replace/old-data.js'
 import type { SelfReplacement } from './replace/self-replacement.js'
 import type { DirectorySurvey } from './survey.js'
+import { eraseTicket } from './witness.js'
 import { MEMBER_LIST_TIMEOUT_MS } from './replace/replace.js'
 
 export interface BootstrapParts extends OpenParts {
@@ -169,6 +170,8 @@ async function open(
 ): Promise<OpenData> {
   const { dataDir, firstState, formation, report } = parts
   await firstState?.forget()
+  // Without the witness, Raft would store a change of voters and keep the ticket.
+  if (survey.hasTicket && parts.witnessStore === undefined) await eraseTicket(dataDir.fs, config.snapDir)
   if (first === undefined) await formation?.recall()
   const start = first ?? formation?.start ?? planRestart(config, env.logger)
   const isNewJoin = start.kind === 'join' && survey.log !== 'present'

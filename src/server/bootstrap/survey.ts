@@ -34,6 +34,7 @@ import {
   isEncrypted,
   isSegment,
   isSnapTemporary,
+  TICKET_FILE,
   listFiles,
   mayNeedKeyring,
   movingLogIn,
@@ -51,6 +52,8 @@ export interface DirectorySurvey {
   readonly inUse: FileLocked | undefined
   /** An interrupted start or transfer has left temporary files. */
   readonly hasLeftovers: boolean
+  /** The member has a ticket for the witness. */
+  readonly hasTicket: boolean
   /**
    * State of encryption at rest. `unused`: the keyring exists, but nothing is encrypted yet. `converting`: unencrypted
    * files may be left, or that cannot be checked without the keys.
@@ -101,6 +104,7 @@ type StoreState =
 export const EMPTY_DIRECTORY: DirectorySurvey = {
   inUse: undefined,
   hasLeftovers: false,
+  hasTicket: false,
   keyring: 'missing',
   log: 'missing',
   wal: undefined,
@@ -160,7 +164,7 @@ export async function surveyDirectory(directory: EtcdDirectory, parts: SurveyPar
     hasMetOtherOrigin: names.includes(OTHER_ORIGIN_FILE),
     isNewDirectory: !hasRun && (isLogAlone || isRestored),
     inUse: await holderOf(fs, walDir),
-    hasLeftovers: (await listFiles(fs, snapDir, isSnapTemporary)).length > 0 || (await hasPlainStore(fs, memberDir)),
+    ...(await transientFiles(fs, snapDir, memberDir)),
     keyring: 'missing',
     store: stores.state,
     receivedIndex: stores.received?.index,
@@ -304,4 +308,14 @@ function readOnly(fs: FileSystem): FileSystem {
     removeTree: refuse,
     copy: refuse,
   }
+}
+
+async function transientFiles(
+  fs: FileSystem,
+  snapDir: string,
+  memberDir: string,
+): Promise<Pick<DirectorySurvey, 'hasLeftovers' | 'hasTicket'>> {
+  const names = await listFiles(fs, snapDir, (name) => isSnapTemporary(name) || name === TICKET_FILE)
+  const hasLeftovers = names.some(isSnapTemporary) || (await hasPlainStore(fs, memberDir))
+  return { hasLeftovers, hasTicket: names.includes(TICKET_FILE) }
 }

@@ -32,7 +32,7 @@ const IDLE_THIRD_MEMBER = {
 }
 
 export const RULES: Readonly<Record<string, Rule>> = {
-  holder: { seed: 1, options: CUT, edits: [never(/\(record\.holder !== 'free' && record\.holder !== raft\.id\)/)] },
+  holder: { seed: 2, options: CUT, edits: [never(/\(record\.holder !== 'free' && record\.holder !== raft\.id\)/)] },
   ticket: {
     seed: 169,
     options: CHANGING,
@@ -44,14 +44,14 @@ export const RULES: Readonly<Record<string, Rule>> = {
     edits: [[/this\.#changedAt <= log\.applied && log\.pendingSnapshot === undefined/, 'true']],
   },
   erase: {
-    seed: 1,
+    seed: 28,
     options: CHANGING,
     edits: [never(/\(endsPair\(decodeConfChange\(type, data\), this\.#raft\.id, ticket\.partner\)\)/)],
   },
-  'fresh-entry': { seed: 1, options: IDLE_THIRD_MEMBER, edits: NO_FRESH_ENTRY },
+  'fresh-entry': { seed: 155, options: IDLE_THIRD_MEMBER, edits: NO_FRESH_ENTRY },
   // The obvious rule against a removed member is not enough: a member can lose its ticket, and then vote for anybody.
   'fresh-entry, even if a member with a ticket votes only for its partner': {
-    seed: 3547,
+    seed: 4317,
     options: IDLE_THIRD_MEMBER,
     edits: NO_FRESH_ENTRY,
     tamper(node) {
@@ -64,12 +64,12 @@ export const RULES: Readonly<Record<string, Rule>> = {
   },
   'current-offer': { seed: 1125, options: CHANGING, edits: [[/offer\.index >= this\.#changedAt/, 'true']] },
   offer: {
-    seed: 1,
+    seed: 20,
     options: { ...PAIR, crashes: 3, flagChanges: 40, witnessTrouble: 0 },
     edits: [never(/\(!this\.#hasPartnerTicket\)/)],
   },
   'caught-up': {
-    seed: 1,
+    seed: 6,
     options: CUT,
     edits: [[/Math\.min\(log\.stable, peers\.get\(this\.#partner\)\.match\) >= log\.committed/, 'true']],
   },
@@ -82,16 +82,16 @@ export const RULES: Readonly<Record<string, Rule>> = {
     ],
   },
   'stop-first': {
-    seed: 1,
+    seed: 6,
     options: LATE_REQUESTS,
     edits: [
       [/if \(isAlone\)\s+return false;/, ''],
       [/if \(pending\.purpose === 'release'\)/, "if (pending.purpose === 'release' && !(raft.isAlone = false))"],
     ],
   },
-  'own-vote': { seed: 1, options: CUT, edits: [[/ && raft\.votes\.has\(raft\.id\)/, '']] },
+  'own-vote': { seed: 40, options: CUT, edits: [[/ && raft\.votes\.has\(raft\.id\)/, '']] },
   'one-term': {
-    seed: 1,
+    seed: 8,
     options: CUT,
     edits: [[/record\.term !== raft\.term \|\| /, '']],
     tamper(node) {
@@ -109,7 +109,7 @@ export const RULES: Readonly<Record<string, Rule>> = {
     },
   },
   'one-request': {
-    seed: 1,
+    seed: 19,
     options: LATE_REQUESTS,
     edits: [
       never(/\(pending\?\.request !== request\)/),
@@ -118,7 +118,7 @@ export const RULES: Readonly<Record<string, Rule>> = {
     ],
   },
   nonce: {
-    seed: 1,
+    seed: 38,
     options: LATE_REQUESTS,
     edits: [[/const nonce = drawRecordNumber\(this\.#raft\.config\.random\)/, 'const nonce = 1']],
   },

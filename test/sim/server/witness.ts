@@ -21,7 +21,6 @@ export const WITNESS_PATHS: Readonly<Record<string, RegExp>> = {
   'claim by a candidate': /^claim by a candidate/,
   released: /^log: released the witness/,
   'protection kept': /^protection kept/,
-  'swap refused': /^swap refused/,
   'swap of unknown outcome': /^swap of unknown outcome/,
   'swap after its timeout': /^swap after its timeout/,
   'ticket erased': /^ticket erased/,
@@ -43,7 +42,7 @@ export function followClaims(world: World): () => void {
           const { role, isAlone } = this
           original.call(this, request, response)
           if (request.kind !== 'swap') return
-          if (response !== 'done') world.count(response === 'refused' ? 'swap refused' : 'swap of unknown outcome')
+          if (response !== 'done') world.count('swap of unknown outcome')
           if (isAlone || !this.isAlone) return
           world.count(`claim by a ${role}`)
           const alone = world.machines.filter(({ witness }) => witness?.state === 'alone')
