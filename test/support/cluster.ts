@@ -46,6 +46,8 @@ export interface ClusterOptions {
   readonly clientTls?: GrpcClientOptions['tls']
   /** Additional flags for every member; a later flag wins over an earlier one. */
   readonly flags?: readonly string[]
+  /** Complete environment of every member; default: that of a `Child`. */
+  readonly env?: Record<string, string> | undefined
   readonly token?: string
   /** Addresses of the first members, where equal ids need equal ports; the others get free ones. */
   readonly addresses?: readonly Address[]
@@ -73,6 +75,8 @@ export interface StartFlags {
   /** Program and first arguments; overrides `kind`, `version` and `mainPath`. */
   readonly command?: readonly [string, ...string[]]
   readonly extra?: readonly string[]
+  /** Replaces the cluster's. */
+  readonly env?: Record<string, string>
 }
 
 export const freeAddress = async (): Promise<Address> => ({ client: await freePort(), peer: await freePort() })
@@ -153,7 +157,7 @@ export class ClusterMember {
   launch(flags: StartFlags = {}, once: readonly string[] = []): void {
     if (this.running) throw new Error(`${this.name} is running`)
     this.useFlags(flags)
-    const { kind, version } = { ...this.#options, ...this.#flags }
+    const { kind, version, env } = { ...this.#options, ...this.#flags }
     const { withoutInitial = false, mainPath, command, extra = [] } = this.#flags
     const { logsToFiles = false, onUnexpectedExit, spawn = (...args) => new Child(...args) } = this.#options
     const [path, ...firstArgs] =
@@ -168,7 +172,7 @@ export class ClusterMember {
       ...extra,
       ...once,
     ]
-    const child = spawn(path, args, logsToFiles ? { logPath: `${this.dataDir}.log` } : {})
+    const child = spawn(path, args, { ...(env && { env }), ...(logsToFiles && { logPath: `${this.dataDir}.log` }) })
     this.#child = child
     this.incarnation++
     this.isPaused = false

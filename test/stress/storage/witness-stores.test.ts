@@ -2,8 +2,12 @@
 
 import t from 'tap'
 import { acceptedConditions } from '../../integration/witness/conditions.js'
+import { STEADY_LEADER } from '../../support/cluster.js'
 import { ObjectStorage } from '../../support/object-storage.js'
 import { missing } from '../../support/repository.js'
+import { waitForLog } from '../../support/wait.js'
+import { WITNESS_FLAG, warningsOfWitness, witnessOf } from '../../support/witness.js'
+import { Workbench } from '../../support/workbench.js'
 
 t.test('MinIO honours conditions, except on a missing object', { skip: missing('minio') }, async (t) => {
   t.same(await acceptedConditions(t, ObjectStorage.startMinio), ['a tag for a missing object'])
@@ -12,4 +16,25 @@ t.test('MinIO honours conditions, except on a missing object', { skip: missing('
 t.test('rclone ignores every condition', { skip: missing('rclone') }, async (t) => {
   const all = ['an old tag', 'a tag for a missing object', 'no tag for an existing object']
   t.same(await acceptedConditions(t, ObjectStorage.startRclone), all)
+})
+
+t.test('a pair recognises rclone, says so once, and does not use it', { skip: missing('rclone') }, async (t) => {
+  const workbench = new Workbench(t)
+  const storage = await ObjectStorage.startRclone(workbench)
+  const env = storage.environment(workbench.directory())
+  const flags = [...STEADY_LEADER, WITNESS_FLAG]
+  const cluster = await workbench.startCluster({ kind: 'quorate', size: 2, flags, env })
+  const cause = /ignores the conditions of writes/
+  for (const member of cluster.members) await waitForLog(member, cause)
+  for (const member of cluster.members) {
+    await member.client.call('KV/Put', { key: Buffer.from(member.name) })
+    t.match(await witnessOf(member), { state: 'unprotected', text: cause })
+    t.equal(warningsOfWitness(member).filter((text) => cause.test(text)).length, 1)
+  }
+
+  const leader = await cluster.leader()
+  await cluster.members.find((member) => member !== leader)!.kill()
+  await cluster.leaderless([leader])
+  t.notMatch(leader.log, /claimed the witness/)
+  t.notMatch(storage.requests.join('\n'), /\/witness\b/, 'the record is neither read nor written')
 })
