@@ -3,6 +3,7 @@
 //   npm run chaos                                    every fault, 10 rounds each, on three quorate members
 //   npm run chaos -- --server etcd                   the same on real etcd: the checkers must find nothing
 //   npm run chaos -- --etcd 3.7,3.7                  two of the three members are real etcd 3.7
+//   npm run chaos -- --witness minio|moto            two members with a witness in that S3 server
 //   npm run chaos -- --fault kill-leader,loss        only these; --list names them all
 //   --rounds N  --members 3|5  --seed N              the seed repeats the choices, not the timing
 //   --replicas N                                     read replicas beside the members

@@ -1,6 +1,6 @@
 // The short version of `npm run chaos`: three members under load. The leader is killed, paused, cut off and terminated;
-// all are killed at once; only one of them comes back. Then the same with one etcd member, and fewer faults. Everything
-// that clients saw must be correct; durations are reported, not checked.
+// all are killed at once; only one of them comes back. Then the same with one etcd member, with read replicas, and with a
+// pair and a witness. Everything that clients saw must be correct; durations are reported, not checked.
 //
 // Runs: long
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -9,12 +9,14 @@ import { join } from 'node:path'
 import t from 'tap'
 import { runSeed } from '#support/base.js'
 import { missingReference } from '../../support/reference-etcd.js'
+import { missing } from '../../support/repository.js'
 import { subjectKind } from '../../support/server.js'
 import type { Subject } from './cluster/cluster.js'
 import { inTurn } from './faults/index.js'
 import { SMALL_LOG_FLAGS, loseMajority } from './faults/membership.js'
-import { killAll, killLeader, pauseLeader, terminateLeader } from './faults/processes.js'
-import { partitionLeader, partitionLeaderLong, partitionReplicas } from './faults/links.js'
+import { killAll, killLeader, killMember, pauseLeader, rollingRestart, terminateLeader } from './faults/processes.js'
+import { flakyLinks, partitionLeader, partitionLeaderLong, partitionReplicas } from './faults/links.js'
+import * as witness from './faults/witness.js'
 import { lineOf, HEADER } from './main.js'
 import { runFault } from './run.js'
 
@@ -90,6 +92,34 @@ t.test(
     t.comment(`note: ${lineOf(report)}`)
     t.same(report.violations, [], `logs and histories of a failure are in ${directory}`)
     t.ok(report.acknowledgedWrites > 20 && report.replicaReads > 5, `${report.replicaReads} reads at replicas`)
+  },
+)
+
+const OF_A_PAIR = [
+  ...[killMember, pauseLeader, partitionLeader, witness.cutHost, witness.cutBucket, witness.killWithoutBucket],
+  ...[witness.killHolder, witness.failInTurn, witness.lateClaim, flakyLinks, killAll, rollingRestart],
+]
+
+t.test(
+  'a pair with a witness on MinIO stays linearizable under each fault',
+  { skip: subject === 'etcd' ? skip : missing('minio') },
+  async (t) => {
+    const directory = mkdtempSync(join(tmpdir(), 'quorate-chaos-test-'))
+    const report = await runFault({
+      subject,
+      fault: inTurn('pair', OF_A_PAIR),
+      rounds: OF_A_PAIR.length,
+      members: 2,
+      witness: 'minio',
+      seed: SEED,
+      directory,
+      ignoreTimes: true,
+      say: (line) => t.comment(line),
+    })
+    t.comment(`note: ${lineOf(report)}`)
+    t.same(report.violations, [], `logs and histories of a failure are in ${directory}`)
+    t.equal(report.rounds, OF_A_PAIR.length)
+    t.ok(report.acknowledgedWrites > 100 && report.claims > 1, `the load was real, with ${report.claims} claims`)
   },
 )
 

@@ -2,7 +2,7 @@
 import type { ClusterMember } from '../../support/cluster.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import type { HashKVResponse, RangeResponse, WatchResponse } from '../../support/messages.js'
-import { waitFor } from '../../support/wait.js'
+import { HANG_MS, waitFor } from '../../support/wait.js'
 import type { Finish } from './check/index.js'
 import type { MemberHash } from './check/members.js'
 import { FIRST_REVISION, type Change } from './check/truth.js'
@@ -10,7 +10,6 @@ import { violation, type Violation } from './check/violation.js'
 import type { ChaosCluster } from './cluster/cluster.js'
 import { readEvent, type Watchers } from './watchers.js'
 
-const CALL_TIMEOUT_MS = 15_000
 const WATCHERS_TIMEOUT_MS = 20_000
 const EVERYTHING = { key: Buffer.of(0), range_end: Buffer.of(0) }
 
@@ -19,12 +18,14 @@ export const finishRun = async (
   cluster: ChaosCluster,
   watchers: Watchers,
   report: (violation: Violation) => void,
+  ignoreTimes: boolean,
 ): Promise<Finish> => {
   const leader = await cluster.leader()
   const members = [leader, ...cluster.all.filter((member) => member !== leader)]
   const revision = Math.max(...(await Promise.all(members.map(readRevision))))
-  await waitFor('all watchers', () => watchers.behind(revision).length === 0, { timeoutMs: WATCHERS_TIMEOUT_MS }).catch(
-    () => report(violation('watch late', `at revision ${revision}: ${watchers.behind(revision).join(', ')}`)),
+  const timeoutMs = ignoreTimes ? HANG_MS : WATCHERS_TIMEOUT_MS
+  await waitFor('all watchers', () => watchers.behind(revision).length === 0, { timeoutMs }).catch(() =>
+    report(violation('watch late', `at revision ${revision}: ${watchers.behind(revision).join(', ')}`)),
   )
   const histories = new Map<string, readonly Change[]>()
   for (const member of members) histories.set(member.name, await readHistory(member, revision))
@@ -36,7 +37,7 @@ export const finishRun = async (
 /** A linearizable read, after which the member has applied all earlier writes. */
 const readRevision = async ({ client }: ClusterMember): Promise<number> => {
   const request = { ...EVERYTHING, count_only: true }
-  const { header } = await client.call<RangeResponse>('KV/Range', request, { timeoutMs: CALL_TIMEOUT_MS })
+  const { header } = await client.call<RangeResponse>('KV/Range', request, { timeoutMs: HANG_MS })
   return Number(header.revision)
 }
 
@@ -48,7 +49,7 @@ const readHistory = async (member: ClusterMember, revision: number): Promise<Cha
     const stream = client.stream<WatchResponse>('Watch/Watch')
     stream.send({ create_request: { ...EVERYTHING, start_revision: FIRST_REVISION } })
     while ((changes.at(-1)?.kv.modRevision ?? 0) < revision) {
-      const response = await stream.next(CALL_TIMEOUT_MS)
+      const response = await stream.next(HANG_MS)
       if (response === undefined || response.canceled)
         throw new Error(`${member.name} ended the final watch: ${response?.cancel_reason}`)
       changes.push(...response.events.map(readEvent).map(({ type, kv }) => ({ type, kv })))
@@ -61,6 +62,6 @@ const readHistory = async (member: ClusterMember, revision: number): Promise<Cha
 }
 
 const readHash = async ({ name, client }: ClusterMember, revision: number): Promise<MemberHash> => {
-  const answer = await client.call<HashKVResponse>('Maintenance/HashKV', { revision }, { timeoutMs: CALL_TIMEOUT_MS })
+  const answer = await client.call<HashKVResponse>('Maintenance/HashKV', { revision }, { timeoutMs: HANG_MS })
   return { member: name, revision, hash: answer.hash, compactRevision: Number(answer.compact_revision) }
 }

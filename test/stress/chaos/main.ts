@@ -5,9 +5,9 @@ import { join } from 'node:path'
 import { percentile } from './check/timing.js'
 import type { ReferenceVersion } from '../../support/reference-etcd.js'
 import type { Subject } from './cluster/cluster.js'
-import { FAULTS, type Fault } from './faults/index.js'
+import { FAULTS, type Fault, fits } from './faults/index.js'
 import type { Plant } from './recorder.js'
-import { runFault, type RunReport } from './run.js'
+import { runFault, type RunReport, type Store } from './run.js'
 
 const VIOLATIONS_SHOWN_MAX = 10
 
@@ -20,6 +20,7 @@ export interface ChaosOptions {
   readonly rounds: number
   readonly members: number
   readonly replicas: number
+  readonly witness: Store | undefined
   readonly seed: number
   readonly keep: boolean
   readonly verbose: boolean
@@ -29,13 +30,13 @@ export interface ChaosOptions {
 export const PLANTS: readonly Plant[] = ['stale-reads', 'missed-events']
 
 /** @throws RangeError for an unknown name. */
-export const chooseFaults = (names: readonly string[], members: number): Fault[] => {
-  if (names.includes('all')) return FAULTS.filter(({ membersMin = 1 }) => members >= membersMin)
+export const chooseFaults = (names: readonly string[], members: number, hasWitness: boolean): Fault[] => {
+  if (names.includes('all')) return FAULTS.filter((fault) => fits(fault, members, hasWitness))
   return names.map((name) => {
     const fault = FAULTS.find((candidate) => candidate.name === name)
     if (fault === undefined) throw new RangeError(`no fault ${name}; there are ${listFaults()}`)
-    if (members < (fault.membersMin ?? 1)) throw new RangeError(`${name} needs ${fault.membersMin} members`)
-    return fault
+    if (fits(fault, members, hasWitness)) return fault
+    throw new RangeError(`${name} needs ${fault.needsWitness === true ? '--witness' : `${fault.membersMin} members`}`)
   })
 }
 
@@ -43,13 +44,16 @@ export const listFaults = (): string => FAULTS.map(({ name }) => name).join(', '
 
 /** Resolves with true when there was no violation. */
 export const chaos = async (options: ChaosOptions, print: (line: string) => void): Promise<boolean> => {
-  const { subject, etcd, rounds, members, replicas, seed, keep, verbose } = options
+  const { subject, etcd, rounds, members, replicas, witness, seed, keep, verbose } = options
   const beside = etcd.length === 0 ? '' : `, of them etcd ${etcd.join(' and ')}`
-  print(`${subject}, ${members} members${beside}, ${replicas} read replicas, ${rounds} rounds each, seed ${seed}`)
+  const withWitness = witness === undefined ? '' : ` and a witness on ${witness}`
+  print(
+    `${subject}, ${members} members${beside}${withWitness}, ${replicas} read replicas, ${rounds} rounds each, seed ${seed}`,
+  )
   print(HEADER)
-  const programs = `--server ${subject}${etcd.length === 0 ? '' : ` --etcd ${etcd.join(',')}`} --members ${members} --replicas ${replicas}`
+  const programs = `--server ${subject}${etcd.length === 0 ? '' : ` --etcd ${etcd.join(',')}`} --members ${members} --replicas ${replicas}${witness === undefined ? '' : ` --witness ${witness}`}`
   let good = true
-  for (const fault of chooseFaults(options.faults, members)) {
+  for (const fault of chooseFaults(options.faults, members, witness !== undefined)) {
     const directory = mkdtempSync(join(tmpdir(), `quorate-chaos-${fault.name}-`))
     const plant = options.plant === undefined ? {} : { plant: options.plant }
     const say = verbose ? (line: string) => print(`    ${line}`) : undefined
@@ -60,6 +64,7 @@ export const chaos = async (options: ChaosOptions, print: (line: string) => void
       rounds,
       members,
       replicas,
+      witness,
       seed,
       directory,
       keep,
@@ -87,6 +92,7 @@ const COLUMNS: readonly (readonly [string, number, (report: RunReport) => string
   ['stale', 5, ({ staleReads }) => staleReads],
   ['watch', 5, ({ watchViolations }) => watchViolations],
   ['violations', 10, ({ violations }) => violations.length],
+  ['claims', 6, ({ claims }) => claims],
   ['election p50/max', 16, ({ electionsMs }) => spread(electionsMs)],
   ['write gap p50/max', 17, ({ writeGapsMs }) => spread(writeGapsMs)],
   ['write p50/max', 13, ({ slowestWritesMs }) => spread(slowestWritesMs)],

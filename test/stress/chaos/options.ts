@@ -3,6 +3,7 @@ import { parseArgs } from 'node:util'
 import { runSeed } from '#support/base.js'
 import type { ReferenceVersion } from '../../support/reference-etcd.js'
 import { type ChaosOptions, chooseFaults, PLANTS } from './main.js'
+import { STORES, type Store } from './run.js'
 
 const VERSIONS: readonly ReferenceVersion[] = ['3.5', '3.6', '3.7']
 
@@ -15,7 +16,8 @@ export const readOptions = (args: readonly string[]): ChaosOptions | 'list' => {
       etcd: { type: 'string', default: '' },
       fault: { type: 'string', default: 'all' },
       rounds: { type: 'string', default: '10' },
-      members: { type: 'string', default: '3' },
+      members: { type: 'string' },
+      witness: { type: 'string' },
       replicas: { type: 'string', default: '0' },
       seed: { type: 'string' },
       keep: { type: 'boolean', default: false },
@@ -26,7 +28,10 @@ export const readOptions = (args: readonly string[]): ChaosOptions | 'list' => {
   })
   const { server: subject, keep, verbose } = values
   if (subject !== 'etcd' && subject !== 'quorate') throw new RangeError('--server takes etcd or quorate')
-  const [rounds, members, seed] = [values.rounds, values.members, values.seed ?? String(runSeed())].map(Number) as [
+  const witness = (Object.keys(STORES) as Store[]).find((name) => name === values.witness)
+  if (witness !== values.witness) throw new RangeError(`--witness takes ${Object.keys(STORES).join(' or ')}`)
+  const size = values.members ?? (witness === undefined ? '3' : '2')
+  const [rounds, members, seed] = [values.rounds, size, values.seed ?? String(runSeed())].map(Number) as [
     number,
     number,
     number,
@@ -45,9 +50,13 @@ export const readOptions = (args: readonly string[]): ChaosOptions | 'list' => {
   })
   if (etcd.length > 0 && (subject === 'etcd' || etcd.length >= members))
     throw new RangeError('--etcd leaves at least one member to quorate')
+  if (witness !== undefined && (members !== 2 || subject === 'etcd' || etcd.length > 0))
+    throw new RangeError('--witness needs two members of quorate')
   const plant = PLANTS.find((name) => name === values.plant)
   if (plant !== values.plant) throw new RangeError(`no mistake ${values.plant}`)
   const faults = values.fault.split(',')
-  chooseFaults(faults, members)
-  return values.list ? 'list' : { subject, etcd, faults, rounds, members, replicas, seed, keep, verbose, plant }
+  chooseFaults(faults, members, witness !== undefined)
+  return values.list
+    ? 'list'
+    : { subject, etcd, faults, rounds, members, replicas, witness, seed, keep, verbose, plant }
 }

@@ -2,8 +2,10 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { seededRandom, type SeededRandom } from '#support/base.js'
+import { ObjectStorage } from '../../support/object-storage.js'
 import type { ReferenceVersion } from '../../support/reference-etcd.js'
 import { delay, waitFor } from '../../support/wait.js'
+import { Workbench } from '../../support/workbench.js'
 import { judge, type Finish, type Verdict } from './check/index.js'
 import type { RoundTimes } from './check/timing.js'
 import { violation, type Violation } from './check/violation.js'
@@ -19,11 +21,14 @@ const CLIENTS = 12
 const CALM_MS = 1000
 /** Minimum of responses before the fault, which proves nothing without load. A busy machine may need a while. */
 const ANSWERS_BEFORE_MIN = 50
-const LOAD_TIMEOUT_MS = 30_000
 /** A member that is away sometimes misses entries that are dropped. */
 const DEFAULT_FLAGS = ['--snapshot-count=500', '--experimental-snapshot-catchup-entries=500']
 
 const LIMITS = { electionMaxMs: 3 * ELECTION_TIMEOUT_MS, writeGapMaxMs: 5_000 }
+
+/** S3 servers that can hold a witness. */
+export const STORES = { minio: ObjectStorage.startMinio, moto: ObjectStorage.start }
+export type Store = keyof typeof STORES
 
 export interface RunOptions {
   readonly subject: Subject
@@ -34,6 +39,8 @@ export interface RunOptions {
   readonly members: number
   /** Number of read replicas beside the members. */
   readonly replicas?: number
+  /** Gives the members a witness in this store. */
+  readonly witness?: Store | undefined
   readonly seed: number
   /** Holds data, logs and histories; removed when there was no violation. */
   readonly directory: string
@@ -52,6 +59,8 @@ export interface RunReport extends Verdict {
   readonly operations: number
   /** Number of linearizable reads that read replicas answered. */
   readonly replicaReads: number
+  /** Number of times that a member claimed the witness. */
+  readonly claims: number
   readonly seconds: number
   /** Time from the end of the fault until all members were healthy, per round. */
   readonly recoveriesMs: readonly number[]
@@ -59,10 +68,16 @@ export interface RunReport extends Verdict {
 
 export const runFault = async (options: RunOptions): Promise<RunReport> => {
   mkdirSync(options.directory, { recursive: true })
-  const run = new Run(options)
-  const report = await run.run()
-  run.save(report, options.keep !== true && report.violations.length === 0)
-  return report
+  const workbench = new Workbench()
+  try {
+    const storage = options.witness && (await STORES[options.witness](workbench))
+    const run = new Run(options)
+    const report = await run.run(storage?.url)
+    run.save(report, options.keep !== true && report.violations.length === 0)
+    return report
+  } finally {
+    await workbench.close()
+  }
 }
 
 class Run {
@@ -81,7 +96,7 @@ class Run {
     this.#random = seededRandom(options.seed)
   }
 
-  async run(): Promise<RunReport> {
+  async run(storageUrl: string | undefined): Promise<RunReport> {
     const { fault, subject, etcd = [], members, replicas = 0, directory } = this.#options
     const startedMs = nowMs()
     const flags = [...DEFAULT_FLAGS, ...(fault.flags ?? [])]
@@ -93,6 +108,8 @@ class Run {
       directory,
       random: this.#random.fork(),
       flags,
+      storageUrl,
+      isPatient: this.#options.ignoreTimes === true,
     })
     const finished = await this.#injectFaults(cluster).finally(() => cluster.close())
     for (const text of cluster.accidents) this.#others.push(violation('process', text))
@@ -104,6 +121,7 @@ class Run {
       rounds: this.#rounds.length,
       operations: this.#recorder.operations.length,
       replicaReads: atReplicas.filter(({ request, answer }) => answer !== undefined && !request.serializable).length,
+      claims: cluster.claims,
       seconds: (nowMs() - startedMs) / 1000,
       recoveriesMs: this.#recoveriesMs,
     }
@@ -125,7 +143,8 @@ class Run {
       for (let round = 1; round <= this.#options.rounds; round++) await this.#round(cluster, round, random)
       await load.stop()
       await cluster.waitHealthy()
-      this.#finish = await finishRun(cluster, watchers, (found) => this.#others.push(found))
+      const report = (found: Violation): void => void this.#others.push(found)
+      this.#finish = await finishRun(cluster, watchers, report, this.#options.ignoreTimes === true)
       return true
     } catch (error) {
       this.#note(`given up: ${String(error)}`)
@@ -145,7 +164,9 @@ class Run {
     await delay(CALM_MS)
     const answered = (): number =>
       this.#recorder.operations.slice(before).filter(({ answer }) => answer !== undefined).length
-    await waitFor('load before the fault', () => answered() >= ANSWERS_BEFORE_MIN, { timeoutMs: LOAD_TIMEOUT_MS })
+    await waitFor('load before the fault', () => answered() >= ANSWERS_BEFORE_MIN)
+    // On a busy machine, a member may have claimed the witness meanwhile.
+    await cluster.waitProtected()
     const report = (found: Violation): void => void this.#others.push(found)
     const marks = await fault.run({ cluster, random, note: (text) => this.#note(text), report })
     const healedMs = nowMs()

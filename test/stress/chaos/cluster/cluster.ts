@@ -1,12 +1,14 @@
 // A cluster whose peer connections go through proxies, and whose membership changes while faults are injected.
 // eslint-disable-next-line no-restricted-syntax -- the token must differ between clusters of one seed
 import { randomBytes } from 'node:crypto'
-import { mkdirSync } from 'node:fs'
+import { mkdirSync, readFileSync } from 'node:fs'
 import type { SeededRandom } from '#support/base.js'
 import type { Exit } from '../../../support/child.js'
 import { Cluster, type ClusterMember, freeAddress } from '../../../support/cluster.js'
 import { type StatusResponse } from '../../../support/messages.js'
-import { waitFor } from '../../../support/wait.js'
+import { storageEnvironment } from '../../../support/object-storage.js'
+import { HANG_MS, waitFor } from '../../../support/wait.js'
+import { WITNESS_FLAG, waitProtected } from '../../../support/witness.js'
 import type { ReferenceVersion } from '../../../support/reference-etcd.js'
 import { Network } from './network.js'
 
@@ -23,6 +25,10 @@ const REPLICA_FLAGS = ['--quorate-learner-reads']
 /** Every second replica has a bound on its lag. */
 const BOUNDED_FLAGS = [...REPLICA_FLAGS, '--quorate-learner-max-lag=2s']
 
+/** Name of the witness's store in the network. */
+export const BUCKET_HOST = 'bucket'
+const CLAIM_TEXT = '"claimed the witness, and serves alone"'
+
 export type Subject = 'etcd' | 'quorate'
 
 export interface ChaosClusterOptions {
@@ -38,6 +44,10 @@ export interface ChaosClusterOptions {
   readonly directory: string
   readonly random: SeededRandom
   readonly flags?: readonly string[]
+  /** URL of an S3 server for a witness. Members reach it through the network, so faults can cut them off from it. */
+  readonly storageUrl?: string | undefined
+  /** Waits for a recovery until it is a hang. */
+  readonly isPatient?: boolean
 }
 
 interface MemberInfo {
@@ -59,6 +69,8 @@ export class ChaosCluster {
   readonly #replicas = new Set<ClusterMember>()
   /** Removed members. Their processes may still run, and exit by themselves. */
   #former: ClusterMember[] = []
+  /** Environment of the members, if they have a witness. */
+  #witnessEnv: Record<string, string> | undefined
 
   private constructor(options: ChaosClusterOptions) {
     this.#options = options
@@ -79,6 +91,10 @@ export class ChaosCluster {
   static async start(options: ChaosClusterOptions): Promise<ChaosCluster> {
     const cluster = new ChaosCluster(options)
     mkdirSync(options.directory, { recursive: true })
+    if (options.storageUrl !== undefined) {
+      const port = await cluster.network.add(BUCKET_HOST, Number(new URL(options.storageUrl).port))
+      cluster.#witnessEnv = storageEnvironment(`http://127.0.0.1:${port}`, options.directory)
+    }
     for (let i = 0; i < options.size; i++) cluster.#members.push(await cluster.#create())
     const initialCluster = cluster.#processes.initialCluster()
     const token = randomBytes(8).toString('hex')
@@ -113,6 +129,21 @@ export class ChaosCluster {
     return this.#members.map(({ name }) => name)
   }
 
+  get hasWitness(): boolean {
+    return this.#witnessEnv !== undefined
+  }
+
+  /** Names of all ends of links: the members, and the store of their witness. */
+  get hosts(): string[] {
+    return [...this.names, ...(this.hasWitness ? [BUCKET_HOST] : [])]
+  }
+
+  /** Number of claims of the witness that members have logged. */
+  get claims(): number {
+    const logs = this.#processes.members.map(({ dataDir }) => readFileSync(`${dataDir}.log`, 'utf8'))
+    return logs.join().split(CLAIM_TEXT).length - 1
+  }
+
   isReplica(member: ClusterMember): boolean {
     return this.#replicas.has(member)
   }
@@ -137,12 +168,15 @@ export class ChaosCluster {
   }
 
   async leader(): Promise<ClusterMember> {
-    const found = await waitFor('leader', () => this.maybeLeader(), { timeoutMs: HEALTHY_TIMEOUT_MS, intervalMs: 20 })
+    const found = await waitFor('leader', () => this.maybeLeader(), {
+      timeoutMs: this.#healthyTimeoutMs,
+      intervalMs: 20,
+    })
     return found.member
   }
 
   /**
-   * Waits until all members agree on the leader and serve linearizable reads.
+   * Waits until all members agree on the leader and serve linearizable reads, and a witness protects them.
    * @throws when that takes too long.
    */
   async waitHealthy(): Promise<void> {
@@ -151,10 +185,16 @@ export class ChaosCluster {
     // Short probes time a quick recovery exactly, but members on a busy machine never answer them all at once.
     const probeMs = (): number => Math.max(PROBE_TIMEOUT_MS, Math.round((performance.now() - startMs) / 2))
     await waitFor('healthy cluster', async () => (last = await this.#unhealthy(probeMs())) === '', {
-      timeoutMs: HEALTHY_TIMEOUT_MS,
+      timeoutMs: this.#healthyTimeoutMs,
       intervalMs: 50,
       detail: () => `(${last})`,
     })
+    await this.waitProtected()
+  }
+
+  /** Until then a pair may rightly stop at the next failure. Resolves at once without a witness. */
+  async waitProtected(): Promise<void> {
+    if (this.hasWitness) await waitProtected(this.members, this.#healthyTimeoutMs)
   }
 
   /** Resolves with the time in milliseconds until another member leads in a later term. */
@@ -165,7 +205,7 @@ export class ChaosCluster {
         const leader = await this.maybeLeader()
         return leader !== undefined && leader.member !== old && leader.term > term
       },
-      { timeoutMs: HEALTHY_TIMEOUT_MS, intervalMs: 10 },
+      { timeoutMs: this.#healthyTimeoutMs, intervalMs: 10 },
     )
     return performance.now() - sinceMs
   }
@@ -232,6 +272,10 @@ export class ChaosCluster {
     this.network.close()
   }
 
+  get #healthyTimeoutMs(): number {
+    return this.#options.isPatient === true ? HANG_MS : HEALTHY_TIMEOUT_MS
+  }
+
   async #create(replicaFlags: readonly string[] = []): Promise<ClusterMember> {
     const { subject, size, flags = [], etcd = [], replicas = 0 } = this.#options
     const isReplica = replicaFlags.length > 0
@@ -244,9 +288,11 @@ export class ChaosCluster {
       ...[`--heartbeat-interval=${HEARTBEAT_MS}`, `--election-timeout=${ELECTION_TIMEOUT_MS}`],
       ...['--experimental-watch-progress-notify-interval=1s', '--logger=zap', '--log-level=info'],
       ...(replicas === 0 ? [] : [`--${version === '3.5' ? 'experimental-' : ''}max-learners=${replicas + 1}`]),
+      ...(this.hasWitness ? [WITNESS_FLAG] : []),
       ...replicaFlags,
       ...flags,
     ]
+    if (this.#witnessEnv !== undefined) member.useFlags({ env: this.#witnessEnv })
     if (isReplica) this.#replicas.add(member)
     if (isReplica || version === undefined) member.useFlags({ extra })
     else

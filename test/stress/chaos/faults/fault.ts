@@ -23,6 +23,7 @@ export interface Fault {
   readonly summary: string
   /** Minimum number of members. */
   readonly membersMin?: number
+  readonly needsWitness?: boolean
   readonly flags?: readonly string[]
   /** Maximum duration of a write once there is a quorum; default: not checked. */
   readonly writeMaxMs?: number
@@ -30,6 +31,10 @@ export interface Fault {
   readonly slowsWrites?: boolean
   run(context: FaultContext): Promise<Marks>
 }
+
+/** Reports whether a fault can run on such a cluster. */
+export const fits = ({ membersMin = 1, needsWitness = false }: Fault, members: number, hasWitness: boolean): boolean =>
+  members >= membersMin && (hasWitness || !needsWitness)
 
 /** Returns a uniform time in [low, high] milliseconds. */
 export const between = (random: SeededRandom, lowMs: number, highMs: number): number =>

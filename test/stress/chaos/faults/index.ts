@@ -1,10 +1,11 @@
 // All faults by name.
-import type { Fault } from './fault.js'
+import { type Fault, fits } from './fault.js'
 import * as links from './links.js'
 import * as membership from './membership.js'
 import * as processes from './processes.js'
+import * as witness from './witness.js'
 
-export type { Fault } from './fault.js'
+export { type Fault, fits } from './fault.js'
 
 /** Runs the faults one after the other, one per round. */
 export const inTurn = (name: string, faults: readonly Fault[]): Fault => {
@@ -40,6 +41,12 @@ const SINGLE: readonly Fault[] = [
   membership.loseMajority,
   membership.promoteLearner,
   membership.blackholeUntilSnapshot,
+  witness.cutBucket,
+  witness.cutHost,
+  witness.killWithoutBucket,
+  witness.killHolder,
+  witness.failInTurn,
+  witness.lateClaim,
 ]
 
 /** Runs a random fault each time, so that the effects of one meet the next. */
@@ -49,8 +56,8 @@ const mixed: Fault = {
   flags: membership.SMALL_LOG_FLAGS,
   slowsWrites: true,
   async run(context) {
-    const { length } = context.cluster.members
-    const fault = context.random.pick(SINGLE.filter(({ membersMin = 1 }) => length >= membersMin))
+    const { members, hasWitness } = context.cluster
+    const fault = context.random.pick(SINGLE.filter((each) => fits(each, members.length, hasWitness)))
     context.note(fault.name)
     return fault.run(context)
   },

@@ -8,7 +8,7 @@ import { between, type Fault, type FaultContext, type Marks } from './fault.js'
 import { mustLead } from './processes.js'
 
 /** The two kinds of dead links: packets are resent when it heals, or connections are lost. */
-const dead = ({ random }: FaultContext): Condition => ({ kind: random.pick(['hold', 'drop']) })
+export const dead = ({ random }: FaultContext): Condition => ({ kind: random.pick(['hold', 'drop']) })
 
 /** Disturbs links for a while and heals them. */
 const disturb = async (
@@ -73,6 +73,7 @@ export const partitionReplicas: Fault = {
 export const partitionMinority: Fault = {
   name: 'partition-minority',
   summary: 'the smaller half, without the leader, for 1-8 s; the leader must stay',
+  membersMin: 3,
   async run(context) {
     const { cluster, report } = context
     const { member: leader, term } = await mustLead(cluster)
@@ -131,9 +132,9 @@ export const partitionAll: Fault = {
   name: 'partition-all',
   summary: 'every member alone for 1-5 s',
   async run(context) {
-    const { names } = context.cluster
+    const { hosts } = context.cluster
     const condition = dead(context)
-    const set = (network: ChaosCluster['network']): void => network.setBetween(names, names, condition)
+    const set = (network: ChaosCluster['network']): void => network.setBetween(hosts, hosts, condition)
     await disturb(context, `${condition.kind} all links`, set, [1000, 5000])
     return { quorumFromMs: performance.now() }
   },
@@ -147,7 +148,7 @@ export const slowLinks: Fault = {
     const { member: leader, term } = await mustLead(cluster)
     const quorumFromMs = performance.now()
     note('delay all links by 75 ± 50 ms')
-    cluster.network.setBetween(cluster.names, cluster.names, { kind: 'delay', ms: 75, jitterMs: 50 })
+    cluster.network.setBetween(cluster.hosts, cluster.hosts, { kind: 'delay', ms: 75, jitterMs: 50 })
     await delay(between(random, 4000, 8000))
     const after = await mustLead(cluster)
     heal(context)
@@ -163,9 +164,9 @@ export const lossyLinks: Fault = {
   summary: 'connections of all links are reset at random for 3-6 s',
   slowsWrites: true,
   async run(context) {
-    const { names } = context.cluster
+    const { hosts } = context.cluster
     const percent = context.random.pick([1, 5, 20])
-    const set = (network: ChaosCluster['network']): void => network.setBetween(names, names, { kind: 'lossy', percent })
+    const set = (network: ChaosCluster['network']): void => network.setBetween(hosts, hosts, { kind: 'lossy', percent })
     return disturb(context, `${percent} % of all chunks reset their connection`, set, [3000, 6000])
   },
 }
@@ -180,7 +181,7 @@ export const flakyLinks: Fault = {
     note('links change at random')
     const endMs = quorumFromMs + between(random, 4000, 8000)
     while (performance.now() < endMs) {
-      const [from, to] = [random.pick(cluster.names), random.pick(cluster.names)]
+      const [from, to] = [random.pick(cluster.hosts), random.pick(cluster.hosts)]
       const condition = random.weighted<Condition>([
         [6, { kind: 'open' }],
         [2, { kind: 'hold' }],
