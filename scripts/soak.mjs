@@ -3,6 +3,7 @@
 //
 //   npm run soak -- --minutes 90     default: 10
 //   npm run soak -- --minutes 0      the brief form of CI, which judges only ledgers and descriptors
+//   --witness                        two members with a witness in MinIO, which must protect them at every pause
 //   --seed N                         seed of the clients' choices
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
@@ -11,9 +12,9 @@ import { parseArgs } from 'node:util'
 let values
 try {
   const options = { minutes: { type: 'string', default: '10' }, seed: { type: 'string', default: '1' } }
-  values = parseArgs({ options }).values
-  for (const [name, text] of Object.entries(values))
-    if (!/^\d{1,9}$/.test(text)) throw new RangeError(`--${name} takes a whole number`)
+  values = parseArgs({ options: { ...options, witness: { type: 'boolean' } } }).values
+  for (const name of Object.keys(options))
+    if (!/^\d{1,9}$/.test(values[name])) throw new RangeError(`--${name} takes a whole number`)
   if (process.platform !== 'linux') throw new Error('a soak run needs Linux')
 } catch (error) {
   console.error(error.message)
@@ -25,7 +26,12 @@ if (build.status !== 0) process.exit(build.status ?? 1)
 const { soak } = await import('../dist-test/test/stress/soak/run.js')
 
 try {
-  await soak({ minutes: Number(values.minutes), seed: Number(values.seed), print: console.log })
+  await soak({
+    minutes: Number(values.minutes),
+    seed: Number(values.seed),
+    hasWitness: values.witness,
+    print: console.log,
+  })
   console.log('ok')
 } catch (error) {
   console.error(`FAILED\n${error.message}`)

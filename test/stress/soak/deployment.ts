@@ -1,4 +1,5 @@
-// The processes of a soak run: three members with TLS and authentication, a gRPC proxy and an archiver.
+// The processes of a soak run: three members or a pair with a witness, with TLS and authentication, a gRPC proxy and an
+// archiver.
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -6,11 +7,13 @@ import { CertificateLab } from '#support/net/tls/certificates.js'
 import { type Cluster, STEADY_LEADER } from '../../support/cluster.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import type { PutResponse, RangeResponse } from '../../support/messages.js'
+import { ObjectStorage } from '../../support/object-storage.js'
 import { freePort } from '../../support/ports.js'
 import { programWith } from '../../support/program.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { secured } from '../../support/secure-cluster.js'
 import { waitFor } from '../../support/wait.js'
+import { WITNESS_FLAG } from '../../support/witness.js'
 import type { Workbench } from '../../support/workbench.js'
 import { type Route, base64, ignoring, persist } from './connection.js'
 import { type Subject, fetchText } from './measure.js'
@@ -32,12 +35,14 @@ export interface Deployment {
   readonly accident: Promise<never>
 }
 
-/** Keeps data and logs in `directory`. */
-export async function deploy(workbench: Workbench, directory: string): Promise<Deployment> {
+/** Keeps data and logs in `directory`. A witness needs the tool `minio`. */
+export async function deploy(workbench: Workbench, directory: string, hasWitness: boolean): Promise<Deployment> {
   const lab = workbench.own(new CertificateLab())
   writeFileSync(lab.path('password'), ROOT.password, { mode: 0o600 })
   const flags = [...MEMBER_FLAGS, `--quorate-root-password-file=${lab.path('password')}`]
-  const options = secured(lab, { size: 3, directory, logsToFiles: true, flags })
+  const env = hasWitness ? (await ObjectStorage.startMinio(workbench)).environment(directory) : undefined
+  if (hasWitness) flags.push(WITNESS_FLAG)
+  const options = secured(lab, { size: hasWitness ? 2 : 3, directory, logsToFiles: true, flags, env })
   const identity = (name: string, commonName: string): Route['tls'] => {
     lab.certificate('ca', name, { usage: 'clientAuth', commonName })
     return { ca: lab.read('ca.crt'), cert: lab.read(`${name}.crt`), key: lab.read(`${name}.key`) }

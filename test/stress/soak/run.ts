@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { seededRandom } from '#support/base.js'
 import type { Cluster } from '../../support/cluster.js'
-import { HANG_MS, delay } from '../../support/wait.js'
+import { HANG_MS, delay, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { checkHashes } from '../chaos/check/members.js'
 import { type Deployment, checkRestore, deploy } from './deployment.js'
@@ -26,6 +26,8 @@ interface SoakOptions {
   /** 0 is the brief form: a few steps of each client, and no verdict on memory and files. */
   readonly minutes: number
   readonly seed: number
+  /** Runs a pair with a witness instead of three members. */
+  readonly hasWitness?: boolean
   readonly print: (line: string) => void
 }
 
@@ -35,7 +37,7 @@ export async function soak(options: SoakOptions): Promise<void> {
   options.print(`seed ${options.seed}; data and logs are in ${directory}, and stay there after a failure`)
   const workbench = new Workbench()
   try {
-    const deployment = await deploy(workbench, directory)
+    const deployment = await deploy(workbench, directory, options.hasWitness ?? false)
     await Promise.race([deployment.accident, run(workbench, deployment, options)])
   } finally {
     await workbench.close()
@@ -43,7 +45,8 @@ export async function soak(options: SoakOptions): Promise<void> {
   rmSync(directory, { recursive: true })
 }
 
-async function run(workbench: Workbench, deployment: Deployment, { minutes, seed, print }: SoakOptions): Promise<void> {
+async function run(workbench: Workbench, deployment: Deployment, options: SoakOptions): Promise<void> {
+  const { minutes, seed, hasWitness = false, print } = options
   const isBrief = minutes === 0
   const rounds = Math.max(ROUNDS_MIN, Math.round(minutes / ROUND_MINUTES))
   const watched = deployment.subjects.map((subject) => ({ subject, growth: new Growth(isBrief) }))
@@ -55,6 +58,7 @@ async function run(workbench: Workbench, deployment: Deployment, { minutes, seed
     const isWarmUp = round <= Math.min(Math.ceil(rounds / 3), WARM_UP_ROUNDS_MAX)
     await traffic.round(startMs + (minutes * 60_000 * round) / rounds, isWarmUp ? 1 : STEPS_MIN)
     await traffic.rest()
+    if (hasWitness) await Promise.all(deployment.subjects.map(checkProtection))
     if (!isBrief) await delay(CALM_MS)
     const results = await Promise.all(watched.map(({ subject, growth }) => settle(subject, growth, isWarmUp)))
     const { visits, calls, repeated, transfers } = traffic.counts
@@ -69,6 +73,11 @@ async function run(workbench: Workbench, deployment: Deployment, { minutes, seed
   await traffic.checkResidents()
   print(`the hashes are equal at revision ${await compareHashes(deployment.cluster)}`)
   print(`the archive restores all ${await checkRestore(workbench, deployment)} keys`)
+}
+
+async function checkProtection({ name, metrics }: Subject): Promise<void> {
+  if (metrics === undefined) return
+  await waitFor(`protection of ${name}`, async () => /^quorate_witness_protected 1$/m.test(await metrics()))
 }
 
 /** Measures again while a figure is too high: a busy machine frees things late, but a leak stays. */
