@@ -23,6 +23,7 @@ const run = promisify(execFile)
 
 /** Debian's own interpreter: others do not find its packages. */
 const PYTHON = '/usr/bin/python3'
+const CONFIG_FILE = 'patroni.yml'
 const COMMAND_TIMEOUT_MS = 10_000
 const END_TIMEOUT_MS = 30_000
 /** PostgreSQL refuses to run as root. */
@@ -40,36 +41,52 @@ export interface EtcdSection {
   readonly password?: string
 }
 
+/** Returns the address, as host:port, at which other nodes reach a port of this one. */
+type Advertise = (port: number) => Promise<string>
+
 export class PatroniNode {
   readonly name: string
   readonly #directory: string
   readonly #port: number
   readonly #restPort: number
-  readonly #child: Child
+  readonly #workbench: Workbench
+  #child: Child
 
-  private constructor(name: string, directory: string, ports: readonly [number, number], child: Child) {
+  private constructor(workbench: Workbench, name: string, directory: string, ports: readonly [number, number]) {
+    this.#workbench = workbench
     this.name = name
     this.#directory = directory
     this.#port = ports[0]
     this.#restPort = ports[1]
-    this.#child = child
+    this.#child = this.#spawn()
   }
 
   /** Starts Patroni, which makes the first node of a cluster its primary and the others its replicas. */
-  static async start(workbench: Workbench, name: string, etcd3: EtcdSection): Promise<PatroniNode> {
+  static async start(
+    workbench: Workbench,
+    name: string,
+    etcd3: EtcdSection,
+    advertise: Advertise = async (port) => `127.0.0.1:${port}`,
+  ): Promise<PatroniNode> {
     const directory = workbench.directory()
     const [port, restPort] = [await freePort(), await freePort()]
-    const config = join(directory, 'patroni.yml')
     // Copies that the other user can read, wherever the originals are.
     cpSync(join(repositoryRoot, '.reference/patroni'), join(directory, 'python'), { recursive: true })
     const cacert = join(directory, 'ca.crt')
     if (etcd3.cacert !== undefined) copyFileSync(etcd3.cacert, cacert)
     const section = { ...etcd3, ...(etcd3.cacert !== undefined && { cacert }) }
-    writeFileSync(config, JSON.stringify(configuration(name, directory, port, restPort, section)))
-    const [command, ...args] = asUser(directory, [PYTHON, '-m', 'patroni', config])
-    const env = { PATH: process.env.PATH ?? '', HOME: directory, LC_ALL: 'C', PYTHONPATH: join(directory, 'python') }
-    const child = workbench.spawn(command!, args, { cwd: directory, env })
-    return workbench.own(new PatroniNode(name, directory, [port, restPort], child))
+    const addressesOf = async (port: number) => ({
+      listen: `127.0.0.1:${port}`,
+      connect_address: await advertise(port),
+    })
+    const config = configuration(name, directory, await addressesOf(port), await addressesOf(restPort), section)
+    writeFileSync(join(directory, CONFIG_FILE), JSON.stringify(config))
+    return workbench.own(new PatroniNode(workbench, name, directory, [port, restPort]))
+  }
+
+  /** Starts Patroni again after `kill`. */
+  restart(): void {
+    this.#child = this.#spawn()
   }
 
   /** Returns whether Patroni reports it as primary: it has the leader key, and PostgreSQL accepts writes. */
@@ -127,6 +144,13 @@ export class PatroniNode {
     return this.kill()
   }
 
+  #spawn(): Child {
+    const directory = this.#directory
+    const [command, ...args] = asUser(directory, [PYTHON, '-m', 'patroni', join(directory, CONFIG_FILE)])
+    const env = { PATH: process.env.PATH ?? '', HOME: directory, LC_ALL: 'C', PYTHONPATH: join(directory, 'python') }
+    return this.#workbench.spawn(command!, args, { cwd: directory, env })
+  }
+
   async #answers(path: string): Promise<boolean> {
     try {
       return (await fetch(`http://127.0.0.1:${this.#restPort}${path}`)).ok
@@ -148,21 +172,20 @@ export class PatroniNode {
 }
 
 /** Patroni reads YAML, which includes JSON. */
-const configuration = (name: string, directory: string, port: number, restPort: number, etcd3: EtcdSection) => {
-  const rest = `127.0.0.1:${restPort}`
-  const address = `127.0.0.1:${port}`
+const configuration = (name: string, directory: string, addresses: object, restapi: object, etcd3: EtcdSection) => {
   const access = ['local all all trust', 'host all all 127.0.0.1/32 trust', 'host replication all 127.0.0.1/32 trust']
   return {
     scope: 'test',
     name,
-    restapi: { listen: rest, connect_address: rest },
+    restapi,
     etcd3,
     // A real watchdog would restart this machine when Patroni is killed.
     watchdog: { mode: 'off' },
     bootstrap: { dcs: PATIENT, initdb: [{ encoding: 'UTF8' }, { locale: 'C' }] },
     postgresql: {
-      listen: address,
-      connect_address: address,
+      ...addresses,
+      // A former primary has writes that its successor lacks, and could not follow it otherwise.
+      use_pg_rewind: true,
       data_dir: join(directory, 'data'),
       bin_dir: postgresDirectory(),
       pgpass: join(directory, 'pgpass'),
