@@ -115,6 +115,11 @@ export class Machine {
     await this.#start()
   }
 
+  /** Boots again after `close`. */
+  switchOn(): Promise<void> {
+    return this.#start()
+  }
+
   /** Turns the machine off at once. Idempotent. */
   async close(): Promise<void> {
     const boot = this.#boot

@@ -1,7 +1,7 @@
 // A private network between machines: a bridge in a namespace of its own, with no route to anywhere else. The test
 // reaches a machine's port through a relay on that bridge.
 import { execFileSync } from 'node:child_process'
-import { existsSync } from 'node:fs'
+import type { ListenOptions } from 'node:net'
 import { join } from 'node:path'
 import type { Child } from '../../support/child.js'
 import { waitFor } from '../../support/wait.js'
@@ -17,13 +17,13 @@ ip link set switch up
 echo ready
 exec sleep infinity`
 
-/** Passes each connection to a Unix socket on to a TCP port. Arguments: path, address, port. */
+/** Passes each connection on. Arguments: the options of `listen` and of `connect`, in JSON. */
 const RELAY = `const net = require('node:net')
-const [path, host, port] = process.argv.slice(1)
+const [from, to] = process.argv.slice(1).map((text) => JSON.parse(text))
 net.createServer((client) => {
-  const server = net.connect({ host, port, noDelay: true })
+  const server = net.connect({ ...to, noDelay: true })
   require('node:stream').pipeline(client, server, client, () => {})
-}).listen(path)`
+}).listen(from, () => console.log('ready'))`
 
 export class Network {
   readonly #workbench: Workbench
@@ -58,10 +58,21 @@ export class Network {
   /** Returns a gRPC target by which this process reaches a port. TLS expects the name `localhost` there. */
   async reach(address: string, port: number): Promise<string> {
     const path = join(this.#workbench.directory(), 'relay')
-    const relay = [process.execPath, '--input-type=commonjs', '--eval', RELAY, path, address, String(port)]
-    const child = this.#workbench.spawn('nsenter', [`--target=${this.#bridge.pid}`, '--net', ...relay])
-    await waitFor('the relay', () => existsSync(path), { detail: () => child.stderr })
+    await this.#relay(this.#bridge.pid, { path }, { host: address, port })
     return `unix:${path}`
+  }
+
+  /** Lets a machine reach a port of this process's 127.0.0.1 at its own. That survives a reboot. */
+  async lend(machine: Machine, port: number): Promise<void> {
+    const [socket, address] = [{ path: join(this.#workbench.directory(), 'relay') }, { host: '127.0.0.1', port }]
+    await Promise.all([this.#relay(machine.networkPid, address, socket), this.#relay(process.pid, socket, address)])
+  }
+
+  /** Starts a relay in the network namespace of a process. Unix sockets lead out of it. */
+  async #relay(pid: number, from: ListenOptions, to: ListenOptions): Promise<void> {
+    const relay = [process.execPath, '--input-type=commonjs', '--eval', RELAY, JSON.stringify(from), JSON.stringify(to)]
+    const child = this.#workbench.spawn('nsenter', [`--target=${pid}`, '--net', ...relay])
+    await waitFor('the relay', () => child.stdout.includes('ready'), { detail: () => child.stderr })
   }
 }
 
