@@ -6,12 +6,15 @@
 //     [--server-flags='...']
 //   npm run bench -- outages --application go|node|kubernetes [--only cut-leader,cut-follower,kill,rolling]
 //     [--contender etcd,quorate] [--rounds 5] [--seconds 15] [--server-flags=--quorate-redirect-clients]
+//   npm run bench -- outages --pair [--only kill-leader,kill-follower,freeze-leader,freeze-follower,memory]
+//     [--contender etcd,quorate] [--rounds 5] [--seconds 15] [--bucket-ms 50]
 //   npm run bench -- outages --load-minutes 10 [--load-calls 1000]
 //
 // The rows with a kill run `--kills` times, the others `--rounds` times, and each fault is watched for `--seconds`.
 // support/outage-probe.mjs defines the figures. `--record` keeps every run, and a later call continues from it.
 // `--server-flags` go to quorate alone. The first form calls the followers. The second runs an application that holds
-// all endpoints (support/applications.mjs). The third has no fault: it counts the elections under full load.
+// all endpoints (support/applications.mjs). The third calls the survivor of two members, where quorate has a witness
+// (support/distant-witness.mjs). The last has no fault: it counts the elections under full load.
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { Child } from '../dist-test/test/support/child.js'
@@ -20,6 +23,7 @@ import { missingTool } from '../scripts/tools.mjs'
 import { APPLICATIONS } from './support/applications.mjs'
 import { BenchCluster } from './support/bench-cluster.mjs'
 import { sized } from './support/brief.mjs'
+import { DistantWitness, IDLE_SECONDS } from './support/distant-witness.mjs'
 import { runLoad } from './support/grpc-load.mjs'
 import { choices, needTools, readOptions, refuse, wordsOf } from './support/options.mjs'
 import { OutageProbe } from './support/outage-probe.mjs'
@@ -30,7 +34,9 @@ import { compare } from './support/rounds.mjs'
 const options = readOptions({
   contender: sized('etcd,quorate', 'quorate'),
   members: 3,
-  only: sized(undefined, 'kill'),
+  only: undefined,
+  pair: false,
+  'bucket-ms': 50,
   application: undefined,
   kills: sized(50, 1),
   rounds: sized(5, 1),
@@ -40,9 +46,11 @@ const options = readOptions({
   'load-minutes': undefined,
   'server-flags': '',
 })
-const MEMBERS = options.members
+const MEMBERS = options.pair ? 2 : options.members
 const WATCH_MS = 1000 * options.seconds
 const WARMUP_SECONDS = options['warmup-seconds']
+/** A member returns its garbage after three periods of 10 s at rest. */
+const REST_MS = sized(40_000, 0)
 const LOAD_CONNECTIONS = 10
 /** Keeps the store small under a long load. */
 const FLAGS = ['--auto-compaction-retention=30s', '--quota-backend-bytes=8000000000']
@@ -101,14 +109,25 @@ const APPLICATION_FAULTS = {
   },
 }
 
+/** `lost` is the position of the failing member, with the leader first. */
+const PAIR_FAULTS = {
+  'kill-leader': { title: 'leader killed', lost: 0, signal: 'SIGKILL' },
+  'kill-follower': { title: 'follower killed', lost: 1, signal: 'SIGKILL' },
+  'freeze-leader': { title: 'leader frozen', lost: 0, signal: 'SIGSTOP' },
+  'freeze-follower': { title: 'follower frozen', lost: 1, signal: 'SIGSTOP' },
+  memory: { title: 'no fault', measure: measurePairMemory },
+}
+
+if (options.pair && (options.application ?? options['load-minutes']) !== undefined)
+  refuse('--pair goes with neither --application nor --load-minutes')
 const application = options.application && APPLICATIONS[options.application]
 if (options.application !== undefined && !Object.hasOwn(APPLICATIONS, options.application))
   refuse(`--application takes ${Object.keys(APPLICATIONS).join(', ')}`)
-const FAULTS = application ? APPLICATION_FAULTS : LEADER_FAULTS
+const FAULTS = options.pair ? PAIR_FAULTS : application ? APPLICATION_FAULTS : LEADER_FAULTS
 
-const clusterOf = (kind, hasGroups = false) => {
+const clusterOf = (kind, hasGroups = false, { flags = [], env } = {}) => {
   const own = kind === 'quorate' ? wordsOf(options['server-flags']) : []
-  return new BenchCluster(kind, { members: MEMBERS, flags: [...FLAGS, ...own], hasGroups })
+  return new BenchCluster(kind, { members: MEMBERS, flags: [...FLAGS, ...own, ...flags], env, hasGroups })
 }
 
 /** Loads a follower from another process, which does not delay the probes. */
@@ -140,6 +159,46 @@ async function measureFault({ isKill, isLoaded, needsFilter, cause }, kind) {
     await cluster.close()
     filter?.close()
   }
+}
+
+/** Runs `measure` on two members under the probe's load, which goes to the one at `probed`, with the leader first. */
+async function withPair(kind, hasWitness, probed, measure) {
+  const cluster = clusterOf(kind, false, hasWitness ? witness.nextSettings() : {})
+  const probe = new OutageProbe()
+  try {
+    await cluster.start()
+    if (hasWitness) await witness.waitProtected(cluster)
+    const servers = await cluster.leaderFirst()
+    await probe.open([servers[probed].target])
+    await delay(1000 * (WARMUP_SECONDS + (hasWitness ? IDLE_SECONDS : 0)))
+    if (hasWitness) await witness.waitProtected(cluster)
+    if (sized(!(await servers[0].isLeader()), false)) throw new Error('the leader changed before the fault')
+    return await measure(servers, probe)
+  } finally {
+    probe.close()
+    await cluster.close()
+  }
+}
+
+function measurePair({ lost, signal }, kind) {
+  return withPair(kind, kind === 'quorate', 1 - lost, (servers, probe) => {
+    servers[lost].signal(signal)
+    return probe.watch(WATCH_MS, true)
+  })
+}
+
+/** Returns the mean of the two members. The pairs with and without the flag run side by side. */
+async function measurePairMemory(_, kind) {
+  const atRest = async (servers, probe) => {
+    probe.close()
+    await delay(REST_MS)
+    return ['rssMib', 'ownMib'].map((part) => (servers[0].memory()[part] + servers[1].memory()[part]) / 2)
+  }
+  const [plain, witnessed] = await Promise.all([
+    withPair(kind, false, 0, atRest),
+    kind === 'quorate' ? withPair(kind, true, 0, atRest) : undefined,
+  ])
+  return { 'a member at rest: resident / without files, MiB': plain, 'the same with a witness': witnessed }
 }
 
 async function measureApplication({ needsFilter, cause }, kind) {
@@ -202,6 +261,7 @@ const available = (names, missing) =>
   })
 
 const isLoadOnly = options['load-minutes'] !== undefined
+options.only ??= sized(undefined, options.pair ? 'kill-leader,memory' : 'kill')
 const wanted = isLoadOnly ? [] : choices(options, 'only', Object.keys(FAULTS))
 const faults = available(wanted, (name) => {
   const missing = application?.need && missingTool(application.need)
@@ -209,7 +269,9 @@ const faults = available(wanted, (name) => {
 })
 if (faults.some((name) => FAULTS[name].needsFilter)) enterOwnNetwork()
 const contenders = choices(options, 'contender', ['etcd', 'quorate'])
-needTools(contenders.includes('etcd') && 'etcd 3.7')
+const needsWitness = options.pair && contenders.includes('quorate')
+needTools(contenders.includes('etcd') && 'etcd 3.7', needsWitness && 'minio', needsWitness && 'go')
+const witness = needsWitness ? await DistantWitness.start(options['bucket-ms']) : undefined
 
 const setups = faults.map((name) => ({
   ...FAULTS[name],
@@ -217,6 +279,7 @@ const setups = faults.map((name) => ({
   rounds: FAULTS[name].isKill ? options.kills : options.rounds,
 }))
 if (isLoadOnly) setups.push({ title: `full load for ${options['load-minutes']} min, ${MEMBERS} members`, rounds: 1 })
-const measure = isLoadOnly ? countElections : application ? measureApplication : measureFault
+const usual = isLoadOnly ? countElections : application ? measureApplication : options.pair ? measurePair : measureFault
+const measure = (setup, kind) => (setup.measure ?? usual)(setup, kind)
 await compare({ ...options, contenders, setups, measure })
 process.exit()

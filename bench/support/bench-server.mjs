@@ -24,6 +24,7 @@ export class BenchServer {
   #kind
   #command
   #flags
+  #env
   #name
   #directory = mkdtempSync(join(tmpdir(), 'quorate-bench-'))
   #member
@@ -46,6 +47,7 @@ export class BenchServer {
     kind,
     {
       flags = [],
+      env,
       nodeFlags = [],
       name = 'default',
       ca,
@@ -73,6 +75,7 @@ export class BenchServer {
     this.groupId = groupId
     // A brief run shares the machine with tests. With these flags, only a single member elects itself at once.
     this.#flags = [...(name === 'default' ? sized([], LONG_REQUEST_TIMEOUT) : []), ...flags]
+    this.#env = env
     this.#name = name
     this.ca = ca
     this.#hasProxy = proxy
@@ -118,6 +121,7 @@ export class BenchServer {
       this.#metricsPort = await freePort()
       const options = {
         directory: this.#directory,
+        env: this.#env,
         peerScheme: this.#peerScheme,
         clientTls: this.ca === undefined ? undefined : { ca: Buffer.from(this.ca) },
         flags: ['--log-level=warn', `--listen-metrics-urls=http://127.0.0.1:${this.#metricsPort}`, ...this.#flags],

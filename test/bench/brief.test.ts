@@ -1,7 +1,7 @@
 // Runs every program of bench/ with --brief, so that none rots unnoticed. No figure is judged.
 //
 // Runs: nightly, long
-// Needs: etcd 3.7, etcdctl 3.7, etcdutl 3.7, go, openssl
+// Needs: etcd 3.7, etcdctl 3.7, etcdutl 3.7, go, openssl, minio
 import { readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
@@ -14,6 +14,7 @@ const MODES = [
   ['loads', '--cold', '--members=1'],
   ['loads', '--proxy'],
   ['outages', '--application=node', '--rounds=1'],
+  ['outages', '--pair'],
 ]
 
 // `run` and `all` only start the others.

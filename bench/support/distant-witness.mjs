@@ -1,0 +1,39 @@
+// The witness of a pair: MinIO without TLS, behind a relay that adds a round trip (go/delay). It ends with the process.
+import { ObjectStorage, storageEnvironment } from '../../dist-test/test/support/object-storage.js'
+import { freePort } from '../../dist-test/test/support/ports.js'
+import { waitFor } from '../../dist-test/test/support/wait.js'
+import { WITNESS_FLAG } from '../../dist-test/test/support/witness.js'
+import { Workbench } from '../../dist-test/test/support/workbench.js'
+import { sized } from './brief.mjs'
+import { buildGoProgram } from './go-program.mjs'
+
+/** After this time the store has closed an idle connection. A claim then has to connect first, as it mostly must. */
+export const IDLE_SECONDS = sized(6, 0)
+
+export class DistantWitness {
+  #env
+  #pairs = 0
+
+  constructor(env) {
+    this.#env = env
+  }
+
+  static async start(roundTripMs) {
+    const workbench = new Workbench()
+    const program = buildGoProgram(workbench, 'delay')
+    const [storage, port] = [await ObjectStorage.startMinio(workbench), await freePort()]
+    const relay = workbench.spawn(program, [`-rtt=${roundTripMs}ms`, `${port}:${new URL(storage.url).port}`])
+    await waitFor('the relay', () => relay.stdout.includes('ready'), { detail: () => relay.stderr })
+    return new DistantWitness(storageEnvironment(`http://127.0.0.1:${port}`, workbench.directory()))
+  }
+
+  /** Returns the flags and the environment for a new pair. */
+  nextSettings() {
+    return { flags: [`${WITNESS_FLAG}-${++this.#pairs}`], env: this.#env }
+  }
+
+  async waitProtected({ servers }) {
+    const isProtected = async (server) => /^quorate_witness_protected 1$/m.test(await server.metrics())
+    await waitFor('protection', async () => (await Promise.all(servers.map(isProtected))).every(Boolean))
+  }
+}
