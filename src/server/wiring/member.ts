@@ -179,12 +179,14 @@ export class MemberWiring {
     const { dataDir, limits } = this.#context
     const { witness } = this.member
     const witnessProblem = witness?.state === 'alone' ? 'witness-alone' : 'witness-unprotected'
+    const { warning } = this.member.cluster.etcdMembers
     return [
       ...(witness?.isProblem === true ? [memberProblem(witnessProblem, witness.text)] : []),
       ...(this.#missingFiles?.problems ?? []),
       ...lowDiskProblems(dataDir.space),
       ...this.#indexGuard.problems(),
       ...(limits?.problems ?? []),
+      ...(warning === undefined ? [] : [memberProblem('older-etcd', warning)]),
       ...this.backups.problems,
     ]
   }
