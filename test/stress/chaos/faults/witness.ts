@@ -74,15 +74,14 @@ export const killHolder: Fault = {
     await delay(between(random, 200, 1500))
     note(`kill ${second.name}, start ${stale.name}`)
     await second.kill()
-    stale.launch()
-    await waitFor(`start of ${stale.name}`, () => witnessOf(stale))
+    await restart(stale)
     // The history would show it only if the holder had acknowledged a write.
     const client = stale.dial()
     const read = await client.attempt('KV/Range', { key: Buffer.from('stale') }, { timeoutMs: STALE_MS })
     client.close()
     if (read.ok) report(violation('stale read', `${stale.name} served while ${holder.name} held the witness`))
     note(`start ${holder.name}`)
-    holder.launch()
+    await restart(holder)
     return { quorumFromMs: performance.now() }
   },
 }
@@ -90,7 +89,7 @@ export const killHolder: Fault = {
 /** Aims at the time in which the holder stops serving alone, and releases the witness. */
 export const failInTurn: Fault = {
   name: 'fail-in-turn',
-  summary: 'SIGSTOP of each member in turn, four times for 0.5-2.5 s, with 0-2 s between; at the end SIGKILL',
+  summary: 'SIGSTOP of each member in turn, twice for 0.5-2.5 s, with 0-2 s between; at the end SIGKILL',
   needsWitness: true,
   async run(context) {
     const { random, note } = context
@@ -105,7 +104,7 @@ export const failInTurn: Fault = {
     note(`kill ${pair[0].name}`)
     await pair[0].kill()
     await delay(between(random, 500, 2500))
-    pair[0].launch()
+    await restart(pair[0])
     return { quorumFromMs: performance.now() }
   },
 }
@@ -133,6 +132,12 @@ export const lateClaim: Fault = {
 function inAnyOrder({ cluster, random }: FaultContext): [ClusterMember, ClusterMember] {
   const [a, b] = cluster.members as [ClusterMember, ClusterMember]
   return random.chance(50) ? [a, b] : [b, a]
+}
+
+/** Resolves once the process answers. A pair cannot serve before that, if this member holds the witness. */
+async function restart(member: ClusterMember): Promise<void> {
+  member.launch()
+  await waitFor(`start of ${member.name}`, () => witnessOf(member))
 }
 
 function cutOffBucket(context: FaultContext): void {
