@@ -8,7 +8,7 @@ import { repositoryRoot } from '../../../support/repository.js'
 import { delay, waitFor, within } from '../../../support/wait.js'
 import { violation } from '../check/violation.js'
 import { type ChaosCluster, quickStatus } from '../cluster/cluster.js'
-import { between, type Fault, type FaultContext } from './fault.js'
+import { between, type Fault, type FaultContext, type Marks } from './fault.js'
 import { anyFollower } from './links.js'
 import { mustLead } from './processes.js'
 
@@ -35,7 +35,7 @@ export const replaceMember: Fault = {
     await remove(context, member)
     note(`add ${member.name} again`)
     await cluster.addAgain(member)
-    return { quorumFromMs }
+    return afterAddition(cluster, quorumFromMs)
   },
 }
 
@@ -54,7 +54,7 @@ export const removeLeader: Fault = {
     await cluster.discard(member)
     const added = await cluster.add(false)
     note(`added ${added.name}`)
-    return { quorumFromMs }
+    return afterAddition(cluster, quorumFromMs)
   },
 }
 
@@ -127,6 +127,13 @@ export const loseMajority: Fault = {
     }
     return { quorumFromMs }
   },
+}
+
+/** The second of two voters stops all writes until it has started. A witness cannot help, since it has no ticket yet. */
+const afterAddition = async (cluster: ChaosCluster, quorumFromMs: number): Promise<Marks> => {
+  if (cluster.members.length > 2) return { quorumFromMs }
+  await cluster.waitHealthy()
+  return { quorumFromMs: performance.now() }
 }
 
 /** Returns the members that `quorate verify` would keep: their logs hold every acknowledged write. */
