@@ -123,7 +123,7 @@ t.test("the other takes over when the primary's host is switched off, and is fol
   hang([...link, first.bucket])
   await Promise.all([first.member.kill(), first.node.kill()])
   t.comment(await awaitTakeover(second))
-  t.match(await witnessOf(second.member), { state: 'alone' })
+  t.equal((await witnessOf(second.member))?.state, 'alone')
   heal()
   first.member.launch()
   first.node.restart()
@@ -134,7 +134,7 @@ t.test("the other takes over when the primary's host is switched off, and is fol
 t.test("the other takes over when the primary's host is cut off from partner and bucket", async (t) => {
   hang([...link, second.bucket])
   t.comment(await awaitTakeover(first))
-  t.match(await witnessOf(first.member), { state: 'alone' })
+  t.equal((await witnessOf(first.member))?.state, 'alone')
   await wait(
     'former primary that only reads',
     async () => (await second.node.sql('SELECT pg_is_in_recovery()')) === 't',

@@ -5,6 +5,7 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
+import { matches } from '#support/match.js'
 import { type ClusterMember, STEADY_LEADER, type StartFlags } from '../../support/cluster.js'
 import { Ledger } from '../../support/ledger.js'
 import { ObjectStorage } from '../../support/object-storage.js'
@@ -53,7 +54,7 @@ async function stepBack(
   await waitFor('the warning', () => warningsOfWitness(current).some((text) => CAUSE.test(text)))
   await ledger.write(current, 3)
   t.same(await ledger.lostOn(other), [])
-  t.match(await witnessOf(current), { state: 'unprotected', text: CAUSE })
+  matches(t, await witnessOf(current), { state: 'unprotected', text: CAUSE })
   t.equal(warningsOfWitness(current).filter((text) => CAUSE.test(text)).length, 1, 'one warning names the cause')
   t.notOk(hasTicket(current), 'its partner has erased its own')
 

@@ -77,7 +77,7 @@ t.test('without the bucket, the pair serves and warns, and no probe fails', asyn
     await writeAt(member)
     t.same(await gaugesOf(member), { protected: 0, alone: 0 })
     t.same(await probesOf(member), [200, 200, 200])
-    t.match(await (await get(member, '/quorate/journal')).text(), '"witness-unprotected"')
+    t.match(await (await get(member, '/quorate/journal')).text(), /"witness-unprotected"/)
   }
   storage.fault = () => undefined
   await waitProtected(cluster.members)
@@ -90,6 +90,6 @@ t.test('when both are killed, the encrypted one returns and serves with its tick
   await encrypted.start()
   await writeAt(encrypted)
   t.same(await ledger.lostOn(encrypted), [])
-  t.match(encrypted.log, 'all data of this member is encrypted')
-  t.notMatch(encrypted.log, 'tmp00')
+  t.match(encrypted.log, /all data of this member is encrypted/)
+  t.notMatch(encrypted.log, /tmp00/)
 })

@@ -1,6 +1,7 @@
 // What real S3 servers do with the conditional writes of the witness.
 
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { acceptedConditions } from '../../integration/witness/conditions.js'
 import { STEADY_LEADER } from '../../support/cluster.js'
 import { ObjectStorage } from '../../support/object-storage.js'
@@ -28,7 +29,7 @@ t.test('a pair recognises rclone, says so once, and does not use it', { skip: mi
   for (const member of cluster.members) await waitForLog(member, cause)
   for (const member of cluster.members) {
     await member.client.call('KV/Put', { key: Buffer.from(member.name) })
-    t.match(await witnessOf(member), { state: 'unprotected', text: cause })
+    matches(t, await witnessOf(member), { state: 'unprotected', text: cause })
     t.equal(warningsOfWitness(member).filter((text) => cause.test(text)).length, 1)
   }
 

@@ -169,7 +169,7 @@ export class ChaosCluster {
 
   async leader(): Promise<ClusterMember> {
     const found = await waitFor('leader', () => this.maybeLeader(), {
-      timeoutMs: this.#healthyTimeoutMs,
+      timeoutMs: this.#healthyTimeoutMs(),
       intervalMs: 20,
     })
     return found.member
@@ -185,7 +185,7 @@ export class ChaosCluster {
     // Short probes time a quick recovery exactly, but members on a busy machine never answer them all at once.
     const probeMs = (): number => Math.max(PROBE_TIMEOUT_MS, Math.round((performance.now() - startMs) / 2))
     await waitFor('healthy cluster', async () => (last = await this.#unhealthy(probeMs())) === '', {
-      timeoutMs: this.#healthyTimeoutMs,
+      timeoutMs: this.#healthyTimeoutMs(),
       intervalMs: 50,
       detail: () => `(${last})`,
     })
@@ -194,7 +194,7 @@ export class ChaosCluster {
 
   /** Until then a pair may rightly stop at the next failure. Resolves at once without a witness. */
   async waitProtected(): Promise<void> {
-    if (this.hasWitness) await waitProtected(this.members, this.#healthyTimeoutMs)
+    if (this.hasWitness) await waitProtected(this.members, this.#healthyTimeoutMs())
   }
 
   /** Resolves with the time in milliseconds until another member leads in a later term. */
@@ -205,7 +205,7 @@ export class ChaosCluster {
         const leader = await this.maybeLeader()
         return leader !== undefined && leader.member !== old && leader.term > term
       },
-      { timeoutMs: this.#healthyTimeoutMs, intervalMs: 10 },
+      { timeoutMs: this.#healthyTimeoutMs(), intervalMs: 10 },
     )
     return performance.now() - sinceMs
   }
@@ -272,7 +272,7 @@ export class ChaosCluster {
     this.network.close()
   }
 
-  get #healthyTimeoutMs(): number {
+  #healthyTimeoutMs(): number {
     return this.#options.isPatient === true ? HANG_MS : HEALTHY_TIMEOUT_MS
   }
 
