@@ -125,7 +125,8 @@ t.test("the other takes over when the primary's host is switched off, and is fol
   t.comment(await awaitTakeover(second))
   t.equal((await witnessOf(second.member))?.state, 'alone')
   heal()
-  first.member.launch()
+  // Patroni exits if its first request times out.
+  await first.member.start()
   first.node.restart()
   await settle(second)
 })
