@@ -25,6 +25,7 @@ const OTHER_READERS = {
     ...['storage/bbolt/', 'storage/leveldb/', 'storage/snap/', 'storage/values/', 'storage/wal/'],
     ...['storage/encryption/keyring.ts', 'backup/archive/directory-store.ts', 'server/import/version-mark.ts'],
     ...['server/bootstrap/formation/cluster-record.ts', 'server/bootstrap/replacement-record.ts'],
+    ...['server/bootstrap/witness.ts'],
     ...['server/bootstrap/replace/old-data.ts', 'host/pid-lock.ts', 'host/rotating-file.ts'],
     'tools/cli/common/snapshot-file.ts',
   ],
@@ -34,6 +35,7 @@ const OTHER_READERS = {
   ],
   'standard input': ['tools/cli/common/stdin-reader.ts'],
   "a few bytes of a member's own files, to see that they are whole": ['server/disk/missing-files.ts'],
+  'the files that startMember writes for its member': ['server/supervisor/directory.ts'],
   'the program itself': ['api/http/status-page.ts', 'tools/launch/'],
 }
 
