@@ -114,8 +114,17 @@ function hang(relays: readonly Relay[]): void {
   for (const relay of relays) relay.hang()
 }
 
-function heal(): void {
+/**
+ * Heals all links, and starts the Patroni of `host` anew once its member has caught up. Patroni 3.0 reads the leader
+ * from a cache that a watch fills, and writes that key without a condition if the cache names it. A former primary that
+ * kept running could thus take the key from its successor when the link heals.
+ */
+async function rejoin({ member, node }: Host): Promise<void> {
+  await node.kill()
   for (const relay of [...link, ...hosts.map(({ bucket }) => bucket)]) relay.heal()
+  if (!member.running) await member.start()
+  await waitProtected(cluster.members)
+  node.restart()
 }
 
 t.test("the other takes over when the primary's host is switched off, and is followed when that returns", async (t) => {
@@ -124,10 +133,7 @@ t.test("the other takes over when the primary's host is switched off, and is fol
   await Promise.all([first.member.kill(), first.node.kill()])
   t.comment(await awaitTakeover(second))
   t.equal((await witnessOf(second.member))?.state, 'alone')
-  heal()
-  // Patroni exits if its first request times out.
-  await first.member.start()
-  first.node.restart()
+  await rejoin(first)
   await settle(second)
 })
 
@@ -140,7 +146,7 @@ t.test("the other takes over when the primary's host is cut off from partner and
     'former primary that only reads',
     async () => (await second.node.sql('SELECT pg_is_in_recovery()')) === 't',
   )
-  heal()
+  await rejoin(second)
   await settle(second)
 })
 
@@ -151,7 +157,7 @@ t.test('when only the link is cut, the host whose member has the witness is prim
   const winner = await wait('claim', () => findHost(isAlone))
   t.comment(await awaitTakeover(winner))
   t.notOk(await isAlone(partnerOf(winner)))
-  heal()
+  await rejoin(partnerOf(winner))
   await settle(winner)
 })
 
