@@ -25,7 +25,7 @@ const STEPS = [
   [14, 'small-requests', '--rounds 3'],
   [2, 'outages', '--kills 3 --rounds 1 --seconds 10', 'kill,freeze,link'],
   [2, `outages --application go ${REDIRECT}`, '--rounds 1 --seconds 20', 'cut-leader,cut-follower'],
-  [11, 'outages --pair', '--rounds 3 --seconds 5'],
+  [4, 'outages --pair', '--rounds 1 --seconds 5'],
   [14, 'disks', '', 'leader,follower,cheap,maintenance'],
   [9, 'catch-up', '--gb 1 --memory-mib 1024'],
   [12, 'shapes', '--sizes large,many-large --together'],
