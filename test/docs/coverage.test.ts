@@ -71,6 +71,7 @@ t.test('docs/internals/testing.md has valid flags and faults in each command; th
     { rounds: 3 },
     { subject: 'etcd', members: 5 },
     { etcd: ['3.7', '3.7'], faults: ['mixed'] },
+    { witness: 'minio', members: 2 },
     'list',
   ])
   for (const [wrong, error] of [
@@ -79,6 +80,8 @@ t.test('docs/internals/testing.md has valid flags and faults in each command; th
     ['--members=0', /^--members takes/],
     ['--server=zk', /^--server takes/],
     ['--plant=x', /^no mistake x$/],
+    ['--witness=x', /^--witness takes/],
+    ['--fault=cut-host', /^cut-host needs --witness$/],
     ['--nothing', /^Unknown option/],
   ] as const) {
     throws(t, () => readOptions([wrong]), error, wrong)
