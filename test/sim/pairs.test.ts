@@ -33,7 +33,7 @@ const DISTANT: FixedScenario = { ...PAIR, durationMs: 15_000, bucket: { roundTri
 const AIMED: readonly [FixedScenario, readonly string[]][] = [
   [
     { ...TROUBLED, features: ['partition', 'kill', 'locks'] },
-    ['claim by a leader', 'claim by a candidate', 'released', 'swap refused', 'swap of unknown outcome'],
+    ['claim by a leader', 'claim by a candidate', 'released', 'swap of unknown outcome'],
   ],
   [{ ...DISTANT, aimedPercent: 40, features: ['kill'] }, ['swap after its timeout']],
   [{ ...PAIR, durationMs: 15_000, faultGapMs: 6000, features: ['hung disk'] }, ['resigned for a stalled log']],

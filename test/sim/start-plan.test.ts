@@ -58,6 +58,7 @@ const STATES = product<DirectorySurvey>({
   isNewDirectory: [false],
   inUse: [undefined, new FileLocked('/wal/0.wal')],
   hasLeftovers: BOTH,
+  hasTicket: [false],
   keyring: ['missing', 'unused', 'converting', 'complete'],
   log: ['missing', 'present', 'misplaced', 'moving'],
   store: Object.values(STORES),
