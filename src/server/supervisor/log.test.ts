@@ -45,6 +45,26 @@ t.test('a warning of the server stays one only if the author of a service can ac
   t.equal(shown('something new', { remedy: 'do this' }), 'something new; do this')
   t.equal(shown('something new', {}, 'error'), 'something new')
   t.equal(shown('the data of this member is corrupt'), 'the data of this member is corrupt')
+  for (const msg of [
+    'replaced a lost file; keep clean-ups away from this directory',
+    'replacing a member that lost its data',
+    'set old data aside',
+    'removed old data, which could not be kept',
+    'set a damaged store aside; its state is made again from the log',
+    'found hash mismatch',
+    'request sent was ignored by remote peer due to cluster ID mismatch',
+    'failed to sync the store',
+    'failed to reclaim disk space',
+    'failed to make room on the disk',
+    'this member refuses calls until it is promoted; start the other members',
+    'failed to write the audit log; its lines wait',
+    'dropped audit lines',
+    'failed to load changed keys of JWT tokens; the former ones stay in use',
+    'failed to record the restore in the archive; the next start tries again',
+  ])
+    t.equal(shown(msg), msg)
+  const unprotected = 'the witness does not protect this member'
+  t.equal(shown(unprotected, { cause: 'no bucket' }), `${unprotected}: no bucket`)
   t.match(shown('slow fdatasync'), /disk of dataDir/)
   t.equal(
     shown('the disk is low', { remedy: 'disarm the alarm' }, 'error'),

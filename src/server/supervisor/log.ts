@@ -37,8 +37,11 @@ const WARNINGS: readonly (readonly [RegExp, string?])[] = [
   [/^the member has less memory/, 'raise quorateMemoryLimit'],
   // Harm to the data.
   [/corrupt|diverged|misses entries|^rebuilding this member|^another process runs with|was moved or replaced/],
+  [/damaged|hash mismatch|cluster ID mismatch|old data|lost its data|^replaced a lost file/],
+  // Causes of calls that stay refused.
+  [/^failed to (?:sync the store|reclaim disk space|make room)|^this member refuses calls/],
   // Consequences of options that the program has set.
-  [/--[a-z]|limit|witness|encrypt|^pprof is enabled/],
+  [/--[a-z]|limit|witness|encrypt|audit|archive|keys of JWT|^pprof is enabled/],
 ]
 
 /** Cause that needs no action: a peer has stopped gracefully. */
