@@ -1,4 +1,4 @@
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { chmodSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { forSeeds, seedsToRun } from '#support/base.js'
@@ -58,6 +58,14 @@ t.test('certificates stay until the secrets or the host change', async (t) => {
     directory.prepare(next)
     t.same(directory.certificates(), (isKept ? first : next).certificates)
   }
+})
+
+t.test('a key that is kept becomes private again', { skip: process.platform === 'win32' && 'no modes' }, async (t) => {
+  const setup = await setupOf([OLD])
+  const directory = prepared(t, setup)
+  chmodSync(directory.pem('client-key'), 0o644)
+  directory.prepare(setup)
+  t.equal(statSync(directory.pem('client-key')).mode & 0o777, 0o600)
 })
 
 t.test('files that a crash has cut or mixed cause no exception, and are written again', async (t) => {

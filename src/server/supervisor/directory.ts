@@ -10,7 +10,8 @@
 //
 // The calls are synchronous: the files are tiny, and a waiting process reads some of them many times a second.
 
-import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { chmodSync, existsSync, mkdirSync, readFileSync, readdirSync } from 'node:fs'
+import { renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { isDiskFull } from '../../env/index.js'
 import { type Certificates, areUsable, identityOf } from './certificates.js'
@@ -122,6 +123,8 @@ export class MemberDirectory {
       [this.pem('server-key')]: server.key,
       [this.#tools]: lines.join(''),
     })
+    // A copy or a restore may have made the kept keys readable by others.
+    for (const name of ['client-key', 'server-key'] as const) makePrivate(this.pem(name))
     // Only waiting workers read these, and they manage without. The ID comes last: it tells them to read the others. It
     // is written in place, since Windows cannot replace a file at the moment when one of them reads it.
     removeIfFull(this.#settings, () => replace({ [this.#settings]: `${JSON.stringify(settings)}\n` }))
@@ -136,6 +139,14 @@ function removeIfFull(path: string, write: () => void): void {
   } catch (error) {
     if (!isDiskFull(error)) throw error
     rmSync(path, { force: true })
+  }
+}
+
+function makePrivate(path: string): void {
+  try {
+    chmodSync(path, 0o600)
+  } catch {
+    // The file belongs to another user, or its file system has no modes. Neither should keep the member down.
   }
 }
 
