@@ -29,7 +29,7 @@ import type { MemberProcess } from './member-process.js'
 import { NON_FLAG_OPTIONS, buildMemberSetup } from './member-setup.js'
 import { type ProcessShare, shareProcess } from './shared-process.js'
 import { type Topology, clientUrlOf, localHostOf, topologyOf } from './topology.js'
-import { OTHER_SECRET, type ReadinessProblem, WaitReport, probeReadiness } from './waiting.js'
+import { OTHER_SECRET, type ReadinessProblem, WaitReport, holderProblem, probeReadiness } from './waiting.js'
 
 /** Intervals of polling for readiness: of the local member, and of the other members if this instance runs none. */
 const POLL_MS = { own: 50, others: 500 }
@@ -118,6 +118,7 @@ async function untilServed(
   const report = new WaitReport(log, systemClock.monotonicMs())
   const problemsOfOthers = () => Promise.all(others.map((peer) => probeReadiness(peer, tls)))
   for (let problems: ReadinessProblem[] | undefined; ; problems = undefined) {
+    let ownReason: string | undefined
     if (own === undefined) {
       problems = await problemsOfOthers()
       if (problems.includes(undefined)) return
@@ -129,10 +130,11 @@ async function untilServed(
       const problem = await probeReadiness({ ...own, host: localHostOf(own) }, localTls())
       // If the standing has changed meanwhile, the response may have come from a member that this call cannot share.
       if (problem === undefined && child.differences === standing) return
+      ownReason = holderProblem(problem)
     }
     if (report.isDue(systemClock.monotonicMs())) {
       problems ??= await problemsOfOthers()
-      report.tell(others, problems, child?.waitsFor, systemClock.monotonicMs())
+      report.tell(others, problems, child?.waitsFor ?? ownReason, systemClock.monotonicMs())
     }
     await sleep(systemClock, own === undefined ? POLL_MS.others : POLL_MS.own, signal)
   }

@@ -46,6 +46,13 @@ export async function probeReadiness(
   }
 }
 
+/** Returns the reason for a wait in which the member that holds this worker's directory has `problem`, if that is one. */
+export const holderProblem = (problem: ReadinessProblem): string | undefined =>
+  (problem ?? NOT_READY) === NOT_READY
+    ? undefined
+    : `the member that holds dataDir ${problem}; ` +
+      'if it runs in another container or on another machine, give each instance a dataDir of its own'
+
 export class WaitReport {
   readonly #log: Log
   readonly #startedMs: number

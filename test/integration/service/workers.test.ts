@@ -3,6 +3,7 @@ import { once } from 'node:events'
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { nodeFileSystem } from '#src/host/index.js'
 import { matches } from '#support/match.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'
@@ -95,6 +96,21 @@ t.test('a call with other options shares the member with a warning, and applies 
     ),
   )
   t.equal((await client.get('a'))?.value, '1')
+})
+
+t.test('a worker that cannot reach the holder of the directory says so, and starts in its turn', async (t) => {
+  const { workbench, start, dataDirs, lines } = await scene(t)
+  await (await start(SINGLE)).close()
+  // A member in another container holds the lock like this, and listens on a loopback of its own.
+  const lock = await nodeFileSystem().lock(join(dataDirs[0]!, 'quorate/lock'))
+  workbench.own({ close: () => lock.release() })
+  const started = start(SINGLE)
+  const reasons = () => JSON.stringify(lines.filter(({ message }) => message === 'waiting for the cluster'))
+  await waitFor('the true reason', () => /dataDir is not reachable .* another container/.test(reasons()), {
+    detail: reasons,
+  })
+  await lock.release()
+  t.equal(await (await started).client.get('a'), undefined)
 })
 
 t.test('with peers, another worker continues as the same member, and none rejoins a removed one', async (t) => {
