@@ -150,7 +150,7 @@ export class MemberProcess {
       child.on('exit', (...how) => resolve(how)).on('error', reject)
     })
     // Ignore a failure to send: the process has ended then, and its exit gives the reason.
-    if (child.pid !== undefined) child.send(this.#setup, () => undefined)
+    if (child.pid !== undefined) child.send({ ...this.#setup, isInUse: this.#hasStarted }, () => undefined)
     const [[code, signal], failure] = await Promise.all([exited, this.#readLog(child)])
     return {
       code,

@@ -20,6 +20,8 @@ export interface MemberSetup {
   readonly hasSecret: boolean
   /** `MemberDirectory.lastRemoval` when the call began. A later removal also ends this call's member. */
   readonly knownRemoval: number | undefined
+  /** True in a restart for a program that already uses the store, and so must not meet the other one. */
+  readonly isInUse?: boolean
 }
 
 export interface Standing {

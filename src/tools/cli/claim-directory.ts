@@ -48,13 +48,13 @@ export async function claimDirectory(setup: MemberSetup, tell: (standing: Standi
   return { recordRemoval: () => directory.recordRemoval() }
 }
 
-/** Returns false without the lock if a member of the other store has followed one that was shared. */
+/** Returns false without the lock if a member of the other store has followed one that the program has used. */
 async function waitForLock(
   directory: MemberDirectory,
   setup: MemberSetup,
   tell: (standing: Standing) => void,
 ): Promise<boolean> {
-  let [seen, hasShared] = ['', false]
+  let [seen, hasShared] = ['', setup.isInUse === true]
   let fit: Fit = 'other member'
   /** Time since which the holder cannot be shared. */
   let unfitMs: number | undefined

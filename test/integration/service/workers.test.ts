@@ -6,7 +6,7 @@ import t from 'tap'
 import { nodeFileSystem } from '#src/host/index.js'
 import { matches } from '#support/match.js'
 import { repositoryRoot } from '../../support/repository.js'
-import { waitFor } from '../../support/wait.js'
+import { HANG_MS, waitFor } from '../../support/wait.js'
 import { Fleet, Instance, thisNode } from './fleet.js'
 import { NOT_LINUX, children, scene, secret } from './scene.js'
 
@@ -146,4 +146,24 @@ t.test('a worker without peers ends if a member with peers takes its directory',
   await once(left.signal, 'abort')
   matches(t, left.signal.reason, { message: /^another worker has changed whether .* has peers/ })
   matches(t, await left.client.get('a').catch((error: unknown) => error), { code: 'CANCELLED' })
+})
+
+t.test('so does one that has lost the directory through a crash of its own member', { skip }, async (t) => {
+  const { start, dataDirs } = await scene(t)
+  const never = new Int32Array(new SharedArrayBuffer(4))
+  const left = await start({
+    peers: undefined,
+    // Hold back the restart until the other member has the lock.
+    logger: ({ message }) => {
+      if (!message.startsWith('the member has exited')) return
+      for (let ms = 0; ms < HANG_MS && [0, owner].includes(holderOf(dataDirs[0]!)); ms += 50)
+        Atomics.wait(never, 0, 0, 50)
+    },
+  })
+  const [owner] = children()
+  const started = start()
+  await waitFor('the waiting process', () => children().length === 2)
+  process.kill(owner!, 'SIGKILL')
+  await Promise.all([started, once(left.signal, 'abort')])
+  matches(t, left.signal.reason, { message: /^another worker has changed whether .* has peers/ })
 })
