@@ -70,6 +70,7 @@ interface Results {
   leader: string | undefined
   candidates: string[]
   records: (Written & { version: number })[]
+  put: number
   moveLeader: undefined
   block: undefined
   blockBeforeWrite: undefined

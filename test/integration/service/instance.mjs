@@ -51,6 +51,7 @@ async function stop() {
 const commands = {
   status: () => client.cluster.status(),
   members: () => client.cluster.members(),
+  put: async (key) => (await client.put(key, id)).revision,
   moveLeader: (to) => client.cluster.moveLeader(BigInt(to)),
   leader: async () => (await client.leader('writer'))?.value,
   candidates: async () => (await client.getPrefix('writer/')).map(({ value }) => value),
