@@ -60,13 +60,18 @@ t.test('certificates stay until the secrets or the host change', async (t) => {
   }
 })
 
-t.test('a key that is kept becomes private again', { skip: process.platform === 'win32' && 'no modes' }, async (t) => {
-  const setup = await setupOf([OLD])
-  const directory = prepared(t, setup)
-  chmodSync(directory.pem('client-key'), 0o644)
-  directory.prepare(setup)
-  t.equal(statSync(directory.pem('client-key')).mode & 0o777, 0o600)
-})
+t.test(
+  'keys and options are private, also kept keys',
+  { skip: process.platform === 'win32' && 'no modes' },
+  async (t) => {
+    const setup = await setupOf([OLD])
+    const directory = prepared(t, setup)
+    chmodSync(directory.pem('client-key'), 0o644)
+    directory.prepare(setup)
+    for (const name of ['tls/client-key.pem', 'tls/server-key.pem', 'settings'])
+      t.equal(statSync(join(directory.path, name)).mode & 0o777, 0o600, name)
+  },
+)
 
 t.test('files that a crash has cut or mixed cause no exception, and are written again', async (t) => {
   const [setup, foreign] = [await setupOf([OLD], { hasSecret: false }), prepared(t, await setupOf([OTHER]))]

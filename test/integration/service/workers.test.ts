@@ -75,7 +75,11 @@ t.test('equal calls in one process use one child, until the last one closes', { 
   await Promise.all(others.map((member) => member.close()))
   await last!.client.put('a', '1')
   t.same(children(), before)
-  await last!.close()
+  const messages: string[] = []
+  const newest = await start({ ...SINGLE, logger: ({ message }) => void messages.push(message) })
+  process.kill(before[0]!, 'SIGKILL')
+  await waitFor('the log in the newest call', () => messages.some((text) => text.startsWith('the member has exited')))
+  await Promise.all([last!.close(), newest.close()])
   t.same(children(), [])
 })
 
@@ -132,21 +136,23 @@ t.test('with peers, another worker continues as the same member, and none rejoin
   await waitFor('the list', async () => (await staying.client.cluster.members().catch(() => [])).length === 1)
 })
 
-t.test('a worker without peers ends if a member with peers takes its directory', { skip }, async (t) => {
-  const { workbench, start } = await scene(t)
-  const first = await start({ peers: undefined })
-  const [owner] = children()
-  const left = await start({ peers: undefined, ...apart(1) })
-  const waiting = children().find((pid) => pid !== owner)!
-  process.kill(waiting, 'SIGSTOP')
-  workbench.own({ close: () => void (children().includes(waiting) && process.kill(waiting, 'SIGCONT')) })
-  await first.close()
-  await start()
-  process.kill(waiting, 'SIGCONT')
-  await once(left.signal, 'abort')
-  matches(t, left.signal.reason, { message: /^another worker has changed whether .* has peers/ })
-  matches(t, await left.client.get('a').catch((error: unknown) => error), { code: 'CANCELLED' })
-})
+for (const verb of ['takes', 'has had'])
+  t.test(`a worker without peers ends if a member with peers ${verb} its directory`, { skip }, async (t) => {
+    const { workbench, start } = await scene(t)
+    const first = await start({ peers: undefined })
+    const [owner] = children()
+    const left = await start({ peers: undefined, ...apart(1) })
+    const waiting = children().find((pid) => pid !== owner)!
+    process.kill(waiting, 'SIGSTOP')
+    workbench.own({ close: () => void (children().includes(waiting) && process.kill(waiting, 'SIGCONT')) })
+    await first.close()
+    const member = await start()
+    if (verb === 'has had') await member.close()
+    process.kill(waiting, 'SIGCONT')
+    await once(left.signal, 'abort')
+    matches(t, left.signal.reason, { message: /^another worker has changed whether .* has peers/ })
+    matches(t, await left.client.get('a').catch((error: unknown) => error), { code: 'CANCELLED' })
+  })
 
 t.test('so does one that has lost the directory through a crash of its own member', { skip }, async (t) => {
   const { start, dataDirs } = await scene(t)
