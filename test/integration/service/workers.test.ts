@@ -3,9 +3,10 @@ import { once } from 'node:events'
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { nodeFileSystem } from '#src/host/index.js'
 import { matches } from '#support/match.js'
 import { repositoryRoot } from '../../support/repository.js'
-import { waitFor } from '../../support/wait.js'
+import { HANG_MS, waitFor } from '../../support/wait.js'
 import { Fleet, Instance, thisNode } from './fleet.js'
 import { NOT_LINUX, children, scene, secret } from './scene.js'
 
@@ -74,7 +75,11 @@ t.test('equal calls in one process use one child, until the last one closes', { 
   await Promise.all(others.map((member) => member.close()))
   await last!.client.put('a', '1')
   t.same(children(), before)
-  await last!.close()
+  const messages: string[] = []
+  const newest = await start({ ...SINGLE, logger: ({ message }) => void messages.push(message) })
+  process.kill(before[0]!, 'SIGKILL')
+  await waitFor('the log in the newest call', () => messages.some((text) => text.startsWith('the member has exited')))
+  await Promise.all([last!.close(), newest.close()])
   t.same(children(), [])
 })
 
@@ -97,6 +102,21 @@ t.test('a call with other options shares the member with a warning, and applies 
   t.equal((await client.get('a'))?.value, '1')
 })
 
+t.test('a worker that cannot reach the holder of the directory says so, and starts in its turn', async (t) => {
+  const { workbench, start, dataDirs, lines } = await scene(t)
+  await (await start(SINGLE)).close()
+  // A member in another container holds the lock like this, and listens on a loopback of its own.
+  const lock = await nodeFileSystem().lock(join(dataDirs[0]!, 'quorate/lock'))
+  workbench.own({ close: () => lock.release() })
+  const started = start(SINGLE)
+  const reasons = () => JSON.stringify(lines.filter(({ message }) => message === 'waiting for the cluster'))
+  await waitFor('the true reason', () => /dataDir is not reachable .* another container/.test(reasons()), {
+    detail: reasons,
+  })
+  await lock.release()
+  t.equal(await (await started).client.get('a'), undefined)
+})
+
 t.test('with peers, another worker continues as the same member, and none rejoins a removed one', async (t) => {
   const { start } = await scene(t, 2)
   const flags = { strictReconfigCheck: false }
@@ -116,18 +136,40 @@ t.test('with peers, another worker continues as the same member, and none rejoin
   await waitFor('the list', async () => (await staying.client.cluster.members().catch(() => [])).length === 1)
 })
 
-t.test('a worker without peers ends if a member with peers takes its directory', { skip }, async (t) => {
-  const { workbench, start } = await scene(t)
-  const first = await start({ peers: undefined })
+for (const verb of ['takes', 'has had'])
+  t.test(`a worker without peers ends if a member with peers ${verb} its directory`, { skip }, async (t) => {
+    const { workbench, start } = await scene(t)
+    const first = await start({ peers: undefined })
+    const [owner] = children()
+    const left = await start({ peers: undefined, ...apart(1) })
+    const waiting = children().find((pid) => pid !== owner)!
+    process.kill(waiting, 'SIGSTOP')
+    workbench.own({ close: () => void (children().includes(waiting) && process.kill(waiting, 'SIGCONT')) })
+    await first.close()
+    const member = await start()
+    if (verb === 'has had') await member.close()
+    process.kill(waiting, 'SIGCONT')
+    await once(left.signal, 'abort')
+    matches(t, left.signal.reason, { message: /^another worker has changed whether .* has peers/ })
+    matches(t, await left.client.get('a').catch((error: unknown) => error), { code: 'CANCELLED' })
+  })
+
+t.test('so does one that has lost the directory through a crash of its own member', { skip }, async (t) => {
+  const { start, dataDirs } = await scene(t)
+  const never = new Int32Array(new SharedArrayBuffer(4))
+  const left = await start({
+    peers: undefined,
+    // Hold back the restart until the other member has the lock.
+    logger: ({ message }) => {
+      if (!message.startsWith('the member has exited')) return
+      for (let ms = 0; ms < HANG_MS && [0, owner].includes(holderOf(dataDirs[0]!)); ms += 50)
+        Atomics.wait(never, 0, 0, 50)
+    },
+  })
   const [owner] = children()
-  const left = await start({ peers: undefined, ...apart(1) })
-  const waiting = children().find((pid) => pid !== owner)!
-  process.kill(waiting, 'SIGSTOP')
-  workbench.own({ close: () => void (children().includes(waiting) && process.kill(waiting, 'SIGCONT')) })
-  await first.close()
-  await start()
-  process.kill(waiting, 'SIGCONT')
-  await once(left.signal, 'abort')
+  const started = start()
+  await waitFor('the waiting process', () => children().length === 2)
+  process.kill(owner!, 'SIGKILL')
+  await Promise.all([started, once(left.signal, 'abort')])
   matches(t, left.signal.reason, { message: /^another worker has changed whether .* has peers/ })
-  matches(t, await left.client.get('a').catch((error: unknown) => error), { code: 'CANCELLED' })
 })
