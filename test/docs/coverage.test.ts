@@ -5,6 +5,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { parse } from 'yaml'
+import { decodeRecord, encodeRecord } from '#src/member/witness/record.js'
 import { matches, throws } from '#support/match.js'
 import { readOptions } from '../stress/chaos/options.js'
 import { repositoryRoot } from '../support/repository.js'
@@ -17,6 +18,7 @@ const PICTURES = [
   example('docs/architecture.md', 'flags -> keys'),
   example('docs/operating/containers.md', 'FROM quorate'),
   example('docs/internals/membership.md', '+--'),
+  example('docs/internals/witness-protocol.md', '(leader: create)'),
 ]
 
 const read = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8')
@@ -91,4 +93,10 @@ t.test('docs/internals/testing.md has valid flags and faults in each command; th
 t.test('docs/operating/containers.md: the patch converts the manifest to that of static-pod.yaml', async (t) => {
   const patch = parse(example('docs/operating/containers.md', 'spec:')) as object
   matches(t, parse(read('deploy/kubernetes/static-pod.yaml')), patch)
+})
+
+t.test('docs/internals/witness-protocol.md: the record is one that a member writes', async (t) => {
+  const text = example('docs/internals/witness-protocol.md', '{"quorateWitness"')
+  const record = decodeRecord(Buffer.from(text))!
+  t.equal(Buffer.from(encodeRecord(record, record.url)).toString(), text)
 })

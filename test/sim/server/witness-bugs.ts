@@ -18,9 +18,9 @@ export const WITNESS_BUGS = {
       (storeOf) =>
         function (this: Bucket, ...args) {
           const store = storeOf.apply(this, args)
-          // Only forcing writes a record without a term.
+          // Forcing replaces the record with a new one, and the only voter does so again once it leads.
           const swap: typeof store.swap = async (name, tag, bytes, signal) =>
-            decodeRecord(bytes)?.term === 0 || store.swap(name, tag, bytes, signal)
+            (tag !== undefined && decodeRecord(bytes)?.holder === 'new') || store.swap(name, tag, bytes, signal)
           return { ...store, swap }
         },
     ),
