@@ -104,9 +104,9 @@ class TunnelAgent extends HttpsProxyAgent<string> {
     })
     const problem = (text: string, cause?: unknown): Error =>
       new Error(`the proxy ${this.proxy.host} opens no way to ${request.getHeader('host')}: ${text}`, { cause })
-    const checks = { ...options, ca: this.#ca } as ServerVerifyOptions
+    const verifyOptions = { ...options, ca: this.#ca } as ServerVerifyOptions
     const socket = await super
-      .connect(request, deferredVerifyOptions(checks) as AgentConnectOpts)
+      .connect(request, deferredVerifyOptions(verifyOptions) as AgentConnectOpts)
       .catch((error: Error) => {
         throw problem(error.message, error)
       })
@@ -117,7 +117,7 @@ class TunnelAgent extends HttpsProxyAgent<string> {
       await once(socket, 'secureConnect').catch((error: Error) => {
         throw problem(error.message, error)
       })
-      const distrust = serverCertificateError(socket, checks)
+      const distrust = serverCertificateError(socket, verifyOptions)
       if (distrust !== undefined) {
         socket.destroy()
         throw problem(distrust.message, distrust)

@@ -86,34 +86,35 @@ export class Probes {
   }
 
   of(link: Link): MemberProbeState {
-    let health = this.#healths.get(link)
-    if (health === undefined) this.#healths.set(link, (health = new MemberProbeState()))
-    return health
+    let probeState = this.#healths.get(link)
+    if (probeState === undefined) this.#healths.set(link, (probeState = new MemberProbeState()))
+    return probeState
   }
 
   /** Registers a stream until the returned function is called. */
-  guard(link: Link, move: StreamFailover): () => void {
-    const health = this.of(link)
-    health.streams.add(move)
+  guard(link: Link, failover: StreamFailover): () => void {
+    const probeState = this.of(link)
+    probeState.streams.add(failover)
     this.schedule(link)
     return () => {
-      health.streams.delete(move)
-      if (health.streams.size + health.calls.size > 0) return
-      health.timer?.cancel()
-      health.timer = undefined
+      probeState.streams.delete(failover)
+      if (probeState.streams.size + probeState.calls.size > 0) return
+      probeState.timer?.cancel()
+      probeState.timer = undefined
     }
   }
 
   /** Starts the periodic check of a member, if it has streams or calls that could move. */
   schedule(link: Link): void {
-    const health = this.of(link)
-    if (health.timer !== undefined || health.streams.size + health.calls.size === 0 || !this.#canMove(link)) return
-    health.timer = this.#options.clock.after(QUIET_MS, () => {
-      health.timer = undefined
-      if (health.streams.size + health.calls.size === 0) return
+    const probeState = this.of(link)
+    if (probeState.timer !== undefined || probeState.streams.size + probeState.calls.size === 0 || !this.#canMove(link))
+      return
+    probeState.timer = this.#options.clock.after(QUIET_MS, () => {
+      probeState.timer = undefined
+      if (probeState.streams.size + probeState.calls.size === 0) return
       // Also probes a responsive member while the timeout is raised, since only a quick probe lowers it again.
-      if (!health.isHeard || this.#patience.ms > FAILOVER_DELAY_MS) this.suspect(link)
-      if (health.probe === undefined) health.isHeard = false
+      if (!probeState.isHeard || this.#patience.ms > FAILOVER_DELAY_MS) this.suspect(link)
+      if (probeState.probe === undefined) probeState.isHeard = false
       this.schedule(link)
     })
   }
@@ -129,9 +130,9 @@ export class Probes {
 
   /** Probes a member, once for all concurrent callers. */
   isAlive(link: Link): Promise<boolean> {
-    const health = this.of(link)
-    return (health.probe ??= this.#probe(link, health).then((isAlive) => {
-      health.probe = undefined
+    const probeState = this.of(link)
+    return (probeState.probe ??= this.#probe(link, probeState).then((isAlive) => {
+      probeState.probe = undefined
       if (isAlive) return true
       this.#options.onSilent(link)
       this.moveStreams(link, `no response from ${link.endpoint}`)
@@ -140,7 +141,7 @@ export class Probes {
   }
 
   moveStreams(link: Link, reason: string): void {
-    for (const move of [...this.of(link).streams]) move(new EtcdError('UNAVAILABLE', reason))
+    for (const failover of [...this.of(link).streams]) failover(new EtcdError('UNAVAILABLE', reason))
   }
 
   close(): void {
@@ -148,12 +149,12 @@ export class Probes {
     for (const cancel of this.#cancels) cancel()
   }
 
-  #probe(link: Link, health: MemberProbeState): Promise<boolean> {
+  #probe(link: Link, probeState: MemberProbeState): Promise<boolean> {
     const { clock } = this.#options
     const isAlone = !this.#options.hasChoice()
     const [startMs, limitMs] = [clock.monotonicMs(), Math.max(this.#patience.ms, isAlone ? ALONE_MS : 0)]
     const over = new AbortController()
-    health.isHeard = false
+    probeState.isHeard = false
     return new Promise((resolve) => {
       const end = (isAlive: boolean): void => {
         this.#cancels.delete(cancel)
@@ -167,14 +168,14 @@ export class Probes {
       const wait = (): Timer => {
         const [dueMs, received] = [clock.monotonicMs() + limitMs, link.received?.()]
         return clock.after(limitMs, () => {
-          if (health.isHeard) return cancel()
+          if (probeState.isHeard) return cancel()
           const nowMs = clock.monotonicMs()
           const isStalled = nowMs - dueMs > STALL_MS && nowMs - startMs < QUEUED_MS
           if (isStalled || link.received?.() !== received) return void (timer = wait())
           this.#patience.missed(limitMs)
           cancel(false)
           link.redial?.()
-          for (const onRedial of [...health.calls]) onRedial()
+          for (const onRedial of [...probeState.calls]) onRedial()
         })
       }
       let timer = wait()
@@ -182,7 +183,7 @@ export class Probes {
       void responds(link, over.signal).then((isAlive) => {
         if (over.signal.aborted) return
         if (isAlive) {
-          health.isHeard = true
+          probeState.isHeard = true
           this.#patience.responded(clock.monotonicMs() - startMs)
         }
         // With a single endpoint, an error is no reason to move: the connection works, or gRPC is already redialing.

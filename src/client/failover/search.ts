@@ -15,14 +15,14 @@ const PAUSE_MS_MAX = 200
 
 /** Probes all links, and repeats the probes that fail. Ends when one succeeds, all have failed, or nobody waits. */
 export class HealthyMemberSearch {
-  readonly #waiting: PauseEnvironment
+  readonly #environment: PauseEnvironment
   readonly #over = new AbortController()
   readonly #failed = new Set<Link>()
   readonly #firstFailure = new AbortController()
   #waiters = 0
 
-  constructor(waiting: PauseEnvironment) {
-    this.#waiting = waiting
+  constructor(environment: PauseEnvironment) {
+    this.#environment = environment
   }
 
   get isOver(): boolean {
@@ -33,14 +33,15 @@ export class HealthyMemberSearch {
   start(links: readonly Link[], onFound: (link: Link) => void): this {
     const probe = async (link: Link): Promise<void> => {
       const { signal } = this.#over
-      if (link !== links[0]) await pause(this.#waiting, FIRST_ENDPOINT_HEAD_START_MS, signal, this.#firstFailure.signal)
+      if (link !== links[0])
+        await pause(this.#environment, FIRST_ENDPOINT_HEAD_START_MS, signal, this.#firstFailure.signal)
       for (let failures = 0; !this.isOver; failures++) {
-        const isFound = await canServe(link, this.#waiting.clock, signal)
+        const isFound = await canServe(link, this.#environment.clock, signal)
         if (signal.aborted) return
         if (isFound) onFound(link)
         if (isFound || this.#failed.add(link).size === links.length) return this.#over.abort()
         this.#firstFailure.abort()
-        await pause(this.#waiting, backOffMs(failures, PAUSE_MS_MAX), signal)
+        await pause(this.#environment, backOffMs(failures, PAUSE_MS_MAX), signal)
       }
     }
     for (const link of links) void probe(link)
@@ -50,7 +51,7 @@ export class HealthyMemberSearch {
   /** Resolves at the end of the search, after `timeoutMs`, or when `signal` aborts. */
   async wait(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
     this.#waiters++
-    await pause(this.#waiting, timeoutMs, this.#over.signal, signal)
+    await pause(this.#environment, timeoutMs, this.#over.signal, signal)
     if (--this.#waiters === 0) this.#over.abort()
   }
 }

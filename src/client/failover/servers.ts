@@ -187,7 +187,7 @@ export class Servers {
     const send = (link: Link): void => {
       const hasChoice = this.#links.length > 1
       const own = hasChoice && repeatable ? new AbortController() : undefined
-      const health = this.#probes.of(link)
+      const probeState = this.#probes.of(link)
       const options = {
         signal: own?.signal ?? signal,
         timeoutMs: untilMs - clock.monotonicMs(),
@@ -196,7 +196,7 @@ export class Servers {
       }
       const attempt: Promise<AttemptOutcome<Res>> = link.unary(service, method, request, options).then(
         (response) => {
-          if (!local) health.isHeard = true
+          if (!local) probeState.isHeard = true
           return { link, attempt, response }
         },
         (error: unknown) => ({ link, attempt, error }),
@@ -338,7 +338,7 @@ export class Servers {
     const { signal } = options
     if (this.#isInDoubt && method.kind === 'bidi_stream') await this.#awaitSearch(Infinity, signal)
     const link = this.#inUse
-    const health = this.#probes.of(link)
+    const probeState = this.#probes.of(link)
     const over = new AbortController()
     let failRead: ((reason: unknown) => void) | undefined
     let timer: Timer | undefined
@@ -379,7 +379,7 @@ export class Servers {
         if (timer !== undefined) this.#patience.responded(clock.monotonicMs() - startMs)
         timer?.cancel()
         timer = undefined
-        health.isHeard = true
+        probeState.isHeard = true
         yield next.value
       }
     } finally {

@@ -43,14 +43,14 @@ export const credentialsOf = (
   if (!(secure ?? tls !== undefined)) return credentials.createInsecure()
   let last = sslOf(tls ?? {}, defaults)
   return withConnectHook(last.credentials, async (socket, connector, parts) => {
-    if (tls?.again === undefined) return connectTo(socket, withoutIpName(connector), last.checks)
+    if (tls?.again === undefined) return connectTo(socket, withoutIpName(connector), last.verifyOptions)
     try {
       last = sslOf(await tls.again(), defaults)
     } catch {
       // During a renewal, certificate and key may briefly not match. The last valid files are used then.
     }
     if (socket.destroyed) throw socket.errored ?? new Error('the connection was closed before the TLS handshake')
-    return connectTo(socket, withoutIpName(last.credentials._createSecureConnector(...parts)), last.checks)
+    return connectTo(socket, withoutIpName(last.credentials._createSecureConnector(...parts)), last.verifyOptions)
   })
 }
 
@@ -90,34 +90,34 @@ export const withConnectHook = (
   return outer
 }
 
-/** Creates TLS credentials. If the result has `checks`, `connectTo` must verify the server; otherwise Node.js does. */
+/** Creates TLS credentials. If it returns `verifyOptions`, `connectTo` verifies the server; else Node.js does. */
 function sslOf(
   { ca, cert, key, problem, skipVerify }: ClientTls,
   defaults: DefaultCas,
-): { readonly credentials: ChannelCredentials; readonly checks?: ServerVerifyOptions } {
+): { readonly credentials: ChannelCredentials; readonly verifyOptions?: ServerVerifyOptions } {
   if (problem !== undefined) throw new Error(problem)
-  const checks = { ca, rejectUnauthorized: skipVerify !== true }
+  const verifyOptions = { ca, rejectUnauthorized: skipVerify !== true }
   // A key without a certificate, or the reverse, also goes to `createSsl`, which throws the error for it.
   if ((ca === undefined && defaults === 'runtime') || (cert === undefined) !== (key === undefined)) {
-    return { credentials: credentials.createSsl(ca ?? null, key ?? null, cert ?? null, checks) }
+    return { credentials: credentials.createSsl(ca ?? null, key ?? null, cert ?? null, verifyOptions) }
   }
-  const context = deferredVerifyContext({ ...checks, cert, key, ciphers: process.env.GRPC_SSL_CIPHER_SUITES })
-  return { credentials: credentials.createFromSecureContext(context, { rejectUnauthorized: false }), checks }
+  const context = deferredVerifyContext({ ...verifyOptions, cert, key, ciphers: process.env.GRPC_SSL_CIPHER_SUITES })
+  return { credentials: credentials.createFromSecureContext(context, { rejectUnauthorized: false }), verifyOptions }
 }
 
-/** Performs the TLS handshake. With `checks`, `serverCertificateError` then verifies the server's certificate. */
+/** Performs the TLS handshake. With `verifyOptions`, `serverCertificateError` then verifies the server. */
 async function connectTo(
   socket: Socket,
   connector: Connector,
-  checks: ServerVerifyOptions | undefined,
+  verifyOptions: ServerVerifyOptions | undefined,
 ): ReturnType<Connector['connect']> {
   const connected = await connector.connect(socket)
-  if (checks === undefined) return connected
+  if (verifyOptions === undefined) return connected
   const { connectionOptions } = connector as { connectionOptions?: ServerVerifyOptions }
   const refusal =
     connectionOptions === undefined
       ? new Error('grpc-js does not tell the name of the server')
-      : serverCertificateError(connected.socket as TLSSocket, { ...connectionOptions, ...checks })
+      : serverCertificateError(connected.socket as TLSSocket, { ...connectionOptions, ...verifyOptions })
   if (refusal === undefined) return connected
   connected.socket.destroy()
   throw refusal

@@ -92,7 +92,7 @@ export class GrpcLink implements Link {
   readonly #clock: LoginClock
   readonly #channel: GrpcChannel
   readonly #calls: UserChannel
-  readonly #guard: DeadConnectionDetector | undefined
+  readonly #detector: DeadConnectionDetector | undefined
   readonly #explain: GrpcLinkOptions['explain']
   readonly #losesTls: boolean
   readonly #hasUser: boolean
@@ -119,7 +119,7 @@ export class GrpcLink implements Link {
     this.#channel = new GrpcChannel({ clock, endpoint: parsed, address, isDirect, resolver, credentials, settings })
     this.#calls = new UserChannel(this.#channel, user, clock)
     if (pingMs > 0 && keepaliveTimeoutMs !== undefined)
-      this.#guard = new DeadConnectionDetector(this.#channel, clock, pingMs + keepaliveTimeoutMs)
+      this.#detector = new DeadConnectionDetector(this.#channel, clock, pingMs + keepaliveTimeoutMs)
     if (onEvent === undefined) return
     this.#channel.onConnectivity((isUp) => onEvent({ type: isUp ? 'connected' : 'disconnected', endpoint }))
   }
@@ -132,13 +132,13 @@ export class GrpcLink implements Link {
   ): Promise<Res> {
     this.#withholdSecrets(request, options)
     if (!this.#channel.connect()) await this.#connected(options)
-    this.#guard?.enter()
+    this.#detector?.enter()
     try {
       return await this.#calls.unary(service.name, method, request, options)
     } catch (error) {
       throw this.#failureOf(error)
     } finally {
-      this.#guard?.leave()
+      this.#detector?.leave()
     }
   }
 
@@ -151,13 +151,13 @@ export class GrpcLink implements Link {
   ): AsyncGenerator<Res, void, void> {
     this.#withholdSecrets(request, options)
     await this.#connected(options)
-    this.#guard?.enter()
+    this.#detector?.enter()
     try {
       yield* this.#calls.stream(service.name, method, request, options, onOpen)
     } catch (error) {
       throw this.#failureOf(error)
     } finally {
-      this.#guard?.leave()
+      this.#detector?.leave()
     }
   }
 
@@ -196,7 +196,7 @@ export class GrpcLink implements Link {
   }
 
   close(): void {
-    this.#guard?.close()
+    this.#detector?.close()
     this.#channel.close()
   }
 

@@ -71,19 +71,19 @@ export const backOff = (
  */
 export async function retryTransient<T>(
   channel: BackoffChannel,
-  persistence: TransientRetryOptions,
+  retryOptions: TransientRetryOptions,
   attempt: (failures: number) => Promise<T>,
 ): Promise<T> {
   for (let failures = 0; ; failures++) {
-    persistence.signal?.throwIfAborted()
+    retryOptions.signal?.throwIfAborted()
     try {
       return await attempt(failures)
     } catch (error) {
-      persistence.signal?.throwIfAborted()
+      retryOptions.signal?.throwIfAborted()
       // The error of a closed client would pass as an interruption.
-      if (!passes(error, channel.closed.aborted ? 'first' : (persistence.stage ?? 'first'))) throw error
-      persistence.onRetry?.(error)
+      if (!passes(error, channel.closed.aborted ? 'first' : (retryOptions.stage ?? 'first'))) throw error
+      retryOptions.onRetry?.(error)
     }
-    await backOff(channel, failures, persistence)
+    await backOff(channel, failures, retryOptions)
   }
 }

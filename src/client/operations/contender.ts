@@ -407,9 +407,9 @@ class Contender {
    * @throws the reason why the claim is lost
    */
   async #hold(first: HistoryPosition): Promise<never> {
-    const persistence = { signal: this.signal, isBackground: true, stage: 'patient' } as const
-    for (let position = first; ; { position } = await this.#readQueue(position, persistence)) {
-      if (await this.#untilDeleted(this.key, position, persistence)) throw this.#gone()
+    const retryOptions = { signal: this.signal, isBackground: true, stage: 'patient' } as const
+    for (let position = first; ; { position } = await this.#readQueue(position, retryOptions)) {
+      if (await this.#untilDeleted(this.key, position, retryOptions)) throw this.#gone()
     }
   }
 
@@ -419,7 +419,7 @@ class Contender {
    */
   async #readQueue(
     known: HistoryPosition,
-    persistence: TransientRetryOptions,
+    retryOptions: TransientRetryOptions,
   ): Promise<{ position: HistoryPosition; previous: KeyValue | undefined }> {
     const before = toRequestOp({
       getPrefix: `${this.#claim.name}/`,
@@ -431,8 +431,8 @@ class Contender {
     const request = new TxnRequest()
     request.compare = guardToCompares({ key: this.key, createRevision: this.revision })
     request.success = [before]
-    const options = { signal: persistence.signal, repeatable: true }
-    const response = await retryTransient(this.#channel, { ...persistence, onRetry: this.#onRetry }, () =>
+    const options = { signal: retryOptions.signal, repeatable: true }
+    const response = await retryTransient(this.#channel, { ...retryOptions, onRetry: this.#onRetry }, () =>
       this.#channel.unary(KVService, KVService.methods.txn, request, options),
     )
     const position = historyPositionOf(response)
