@@ -20,7 +20,7 @@ export interface CertificateProfile {
 
 export interface CertificateRequest {
   /** What to certify: a profile, or an existing certificate whose subject and extensions are copied. */
-  readonly holder: CertificateProfile | X509Certificate
+  readonly profile: CertificateProfile | X509Certificate
   /** Replaces the holder's alternative names. */
   readonly hosts?: readonly string[] | undefined
   readonly publicKey: KeyObject
@@ -59,9 +59,9 @@ export const canIssue = (key: KeyObject): boolean => algorithmOf(key) !== undefi
 export async function issueCertificate(request: CertificateRequest, issuer: Issuer): Promise<X509Certificate> {
   const [asn1, pki] = await Promise.all([import('asn1js'), import('pkijs')])
   const decode = ({ raw }: X509Certificate): Pki.Certificate => pki.Certificate.fromBER(raw)
-  const { holder, hosts, publicKey } = request
+  const { profile, hosts, publicKey } = request
   const { subject, extensions: own = [] } =
-    holder instanceof X509Certificate ? decode(holder) : encode(holder, { asn1, pki })
+    profile instanceof X509Certificate ? decode(profile) : encode(profile, { asn1, pki })
   const extensions =
     hosts === undefined
       ? own

@@ -53,7 +53,10 @@ export async function selfSignedPair(
     'certificate-validity-bound-not-after': notAfter.toISOString(),
   })
   const { publicKey, privateKey: key } = generateKeyPairSync('ec', { namedCurve: 'P-521' })
-  const certificate = await issueCertificate({ holder: { ...PROFILE, hosts }, publicKey, notBefore, notAfter }, { key })
+  const certificate = await issueCertificate(
+    { profile: { ...PROFILE, hosts }, publicKey, notBefore, notAfter },
+    { key },
+  )
   writeFileSync(pair.certFile, certificate.toString())
   logger.info('created cert file', { path: pair.certFile })
   writeFileSync(pair.keyFile, key.export({ type: 'sec1', format: 'pem' }), { mode: 0o600 })

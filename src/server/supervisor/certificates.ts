@@ -39,7 +39,7 @@ export async function deriveCertificates(secrets: readonly string[], hosts: read
   const issue = async (holder: Pick<CertificateProfile, 'subject' | 'hosts' | 'sides'>): Promise<Pair> => {
     const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'prime256v1' })
     const profile: CertificateProfile = { ...holder, keyUsages: ['digitalSignature'], isCa: false }
-    const certificate = await issueCertificate({ holder: profile, publicKey, ...VALIDITY }, cas[0]!)
+    const certificate = await issueCertificate({ profile, publicKey, ...VALIDITY }, cas[0]!)
     return { cert: certificate.toString(), key: privateKey.export({ type: 'pkcs8', format: 'pem' }).toString() }
   }
   return {
@@ -89,8 +89,8 @@ async function caOf(secret: string) {
   // Give each secret's CA a different name, because some verifiers try only the first CA with a matching name.
   const id = createHash('sha256').update(publicKey.export({ type: 'spki', format: 'der' }))
   const subject = { commonName: `quorate CA ${id.digest('hex').slice(0, 16)}` }
-  const holder: CertificateProfile = { subject, hosts: [], keyUsages: ['keyCertSign'], sides: [], isCa: true }
-  return { key, certificate: await issueCertificate({ holder, publicKey, ...VALIDITY }, { key }) }
+  const profile: CertificateProfile = { subject, hosts: [], keyUsages: ['keyCertSign'], sides: [], isCa: true }
+  return { key, certificate: await issueCertificate({ profile, publicKey, ...VALIDITY }, { key }) }
 }
 
 function caKeyOf(secret: string): KeyObject {

@@ -19,12 +19,12 @@ const pki = new Pki(workbench)
 await pki.must('create m1=127.0.0.1')
 
 async function expire(name: string): Promise<void> {
-  const holder = pki.certificate(name)
+  const profile = pki.certificate(name)
   const key = createPrivateKey(pki.read('ca.key'))
   const issuer = name === 'ca' ? { key } : { key, certificate: pki.certificate('ca') }
   const validity = { notBefore: new Date(0), notAfter: new Date(END) }
   const publicKey = createPublicKey(pki.read(`${name}.key`))
-  writeFileSync(pki.at(`${name}.crt`), String(await issueCertificate({ holder, publicKey, ...validity }, issuer)))
+  writeFileSync(pki.at(`${name}.crt`), String(await issueCertificate({ profile, publicKey, ...validity }, issuer)))
 }
 
 for (const name of ['m1/server', 'm1/peer', 'root']) await expire(name)

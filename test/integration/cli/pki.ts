@@ -67,7 +67,7 @@ export class Pki {
 
   /** Writes a CA of the operator's, which is valid in the given days from now. */
   async writeCa([from, to]: readonly [number, number], key: KeyObject = ecKey(), isCa = true): Promise<void> {
-    const holder: CertificateProfile = {
+    const profile: CertificateProfile = {
       subject: { commonName: 'own' },
       hosts: [],
       keyUsages: ['keyCertSign'],
@@ -75,7 +75,7 @@ export class Pki {
       isCa,
     }
     const validity = { notBefore: new Date(Date.now() + from * DAY_MS), notAfter: new Date(Date.now() + to * DAY_MS) }
-    const certificate = await issueCertificate({ holder, publicKey: createPublicKey(key), ...validity }, { key })
+    const certificate = await issueCertificate({ profile, publicKey: createPublicKey(key), ...validity }, { key })
     mkdirSync(this.path, { recursive: true })
     writeFileSync(this.at('ca.crt'), certificate.toString())
     writeFileSync(this.at('ca.key'), key.export({ type: 'pkcs8', format: 'pem' }))

@@ -111,9 +111,9 @@ export class Authority {
    * Makes a key and its certificate.
    * @throws CommandFailed if the certificate does not verify
    */
-  async issue(stem: string, holder: Pick<CertificateProfile, 'subject' | 'sides' | 'hosts'>): Promise<CertKeyPair> {
+  async issue(stem: string, profile: Pick<CertificateProfile, 'subject' | 'sides' | 'hosts'>): Promise<CertKeyPair> {
     const key = newKey()
-    const certificate = await this.#sign(stem, { ...holder, keyUsages: ['digitalSignature'], isCa: false }, key)
+    const certificate = await this.#sign(stem, { ...profile, keyUsages: ['digitalSignature'], isCa: false }, key)
     return { stem, key, certificate, all: [certificate, ...this.#intermediates([])] }
   }
 
@@ -146,9 +146,12 @@ export class Authority {
     return Math.min(this.#nowMs + this.#days * DAY_MS, Date.parse(this.ca.certificate.validTo))
   }
 
-  async #sign(stem: string, holder: CertificateProfile | X509Certificate, key: KeyObject, hosts?: readonly string[]) {
+  async #sign(stem: string, profile: CertificateProfile | X509Certificate, key: KeyObject, hosts?: readonly string[]) {
     const validity = { notBefore: new Date(this.#nowMs - BACKDATE_MS), notAfter: new Date(this.#endMs()) }
-    const certificate = await issueCertificate({ holder, hosts, publicKey: createPublicKey(key), ...validity }, this.ca)
+    const certificate = await issueCertificate(
+      { profile, hosts, publicKey: createPublicKey(key), ...validity },
+      this.ca,
+    )
     const refusal = this.#refusalOf(certificate)
     if (refusal === undefined) return certificate
     throw new CommandFailed(`${stem}.crt would not verify with ${this.ca.stem}.crt: ${refusal}`)
@@ -189,10 +192,10 @@ export class Authority {
 }
 
 /** Self-signs a root CA, which is valid at least a day longer than the `days` of the certificates that it issues. */
-function signRoot(holder: CertificateProfile | X509Certificate, key: KeyObject, nowMs: number, days: number) {
+function signRoot(profile: CertificateProfile | X509Certificate, key: KeyObject, nowMs: number, days: number) {
   const notAfter = new Date(nowMs + Math.max(CA_DAYS, days + 1) * DAY_MS)
   const notBefore = new Date(nowMs - BACKDATE_MS)
-  return issueCertificate({ holder, publicKey: createPublicKey(key), notBefore, notAfter }, { key })
+  return issueCertificate({ profile, publicKey: createPublicKey(key), notBefore, notAfter }, { key })
 }
 
 const withCertificate = (pair: CertKeyPair, certificate: X509Certificate): CertKeyPair => ({
