@@ -91,7 +91,7 @@ export function memberOptions(config: ServerConfig, env: ClientMemoryEnvironment
       progressIntervalMs: config.watchProgressNotifyMs,
       memory: {
         get outputFloorBytes() {
-          return accounts.watch_backlogs.terms.floorBytes
+          return accounts.watch_backlogs.options.floorBytes
         },
         outputBytesMax: () => accounts.watch_backlogs.bytesMax,
         hasRoomFor: clientMemoryCheck(env, 'watchers'),

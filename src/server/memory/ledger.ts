@@ -78,8 +78,8 @@ export class MemoryLedger {
     return this.#leftBytes(AccountRank.waits) - this.#caches.ceilingBytes()
   }
 
-  open(terms: MemoryAccountOptions): MemoryAccount {
-    const account = new MemoryAccount(this, terms)
+  open(options: MemoryAccountOptions): MemoryAccount {
+    const account = new MemoryAccount(this, options)
     this.#accounts.push(account)
     return account
   }
@@ -91,9 +91,9 @@ export class MemoryLedger {
 
   /** Returns the most memory that `account` could use now. Shrinks the caches as needed for it to use `wantedBytes`. */
   roomFor(account: MemoryAccount, wantedBytes: number): number {
-    const leftBytes = this.#leftBytes(account.terms.rank, account)
+    const leftBytes = this.#leftBytes(account.options.rank, account)
     const roomBytes = leftBytes - this.#caches.floorBytes()
-    const forCaches = leftBytes - Math.max(wantedBytes, account.terms.floorBytes)
+    const forCaches = leftBytes - Math.max(wantedBytes, account.options.floorBytes)
     if (forCaches < this.#cacheBytes) this.#resizeCaches(forCaches)
     this.#onAsked()
     return roomBytes
@@ -107,8 +107,8 @@ export class MemoryLedger {
     let leftBytes = this.#limitBytes()
     for (const account of this.#accounts) {
       if (account === except) continue
-      const { terms, claimedBytes } = account
-      leftBytes -= Math.max(terms.floorBytes, terms.heldBytes(), terms.rank > rank ? claimedBytes : 0)
+      const { options, claimedBytes } = account
+      leftBytes -= Math.max(options.floorBytes, options.heldBytes(), options.rank > rank ? claimedBytes : 0)
     }
     return leftBytes
   }
@@ -123,13 +123,13 @@ export class MemoryLedger {
 }
 
 export class MemoryAccount implements MemoryAllowance {
-  readonly terms: MemoryAccountOptions
+  readonly options: MemoryAccountOptions
   readonly #ledger: MemoryLedger
   #claimedBytes = 0
 
-  constructor(ledger: MemoryLedger, terms: MemoryAccountOptions) {
+  constructor(ledger: MemoryLedger, options: MemoryAccountOptions) {
     this.#ledger = ledger
-    this.terms = terms
+    this.options = options
   }
 
   get claimedBytes(): number {
@@ -138,12 +138,12 @@ export class MemoryAccount implements MemoryAllowance {
 
   /** The most memory that the account may use now. It replaces `fits` where a size is known only after allocating. */
   get bytesMax(): number {
-    const { floorBytes, ceilingBytes, heldBytes } = this.terms
+    const { floorBytes, ceilingBytes, heldBytes } = this.options
     return Math.min(ceilingBytes(), Math.max(floorBytes, this.#ledger.roomFor(this, heldBytes())))
   }
 
   fits(addedBytes: number): boolean {
-    const { floorBytes, ceilingBytes, heldBytes } = this.terms
+    const { floorBytes, ceilingBytes, heldBytes } = this.options
     const sizeBytes = heldBytes() + addedBytes
     if (sizeBytes <= floorBytes) return true
     return sizeBytes <= ceilingBytes() && sizeBytes <= this.#ledger.roomFor(this, sizeBytes)
@@ -157,7 +157,7 @@ export class MemoryAccount implements MemoryAllowance {
    * Reserves `sizeBytes`, including the current use, against accounts of lower rank. Replaces any earlier reservation.
    */
   claim(sizeBytes: number): void {
-    this.#claimedBytes = Math.min(sizeBytes, this.terms.ceilingBytes())
+    this.#claimedBytes = Math.min(sizeBytes, this.options.ceilingBytes())
   }
 
   release(): void {

@@ -358,7 +358,7 @@ void t.test('a raised budget equals one that began so, and a lowered one counts 
   const stateOf = (budget: MemoryBudget) => {
     budget.balance()
     const { limitBytes, shares, indexLimit, twoIndexesMax, garbageBytes, freeBytes, cachePart } = budget
-    const accounts = Object.values(budget.accounts).map(({ terms, bytesMax }) => [terms.floorBytes, bytesMax])
+    const accounts = Object.values(budget.accounts).map(({ options, bytesMax }) => [options.floorBytes, bytesMax])
     return { limitBytes, shares, indexLimit, twoIndexesMax, garbageBytes, freeBytes, cachePart, accounts }
   }
   for (const config of [{}, { memoryLimitBytes: 512 * MIB }]) {

@@ -197,7 +197,7 @@ export class MemoryBudget {
     const plan = planOf(this.#config, process, this.#plan.highestBytes)
     this.#plan = { ...plan, shares: Object.assign(shares, plan.shares) }
     for (const [name, bytes] of Object.entries(plan.floors))
-      if (name !== 'caches') this.accounts[name as AccountName].terms.floorBytes = bytes
+      if (name !== 'caches') this.accounts[name as AccountName].options.floorBytes = bytes
     this.balance()
     return true
   }
@@ -256,7 +256,7 @@ export class MemoryBudget {
 
   /** Limit of the key index now. */
   get indexLimit(): IndexSize {
-    const { ceilingBytes, heldBytes } = this.accounts.key_index.terms
+    const { ceilingBytes, heldBytes } = this.accounts.key_index.options
     const bytes = Math.min(ceilingBytes(), this.#shortBalances > SHORT_BALANCES ? heldBytes() : Infinity)
     return { bytes, heapBytes: this.indexMax.heapBytes }
   }
@@ -270,7 +270,7 @@ export class MemoryBudget {
   }
 
   #deletionBytes(closedBytes: number): number {
-    const heldBytes = this.heldBy('key_index') + this.accounts.clients.terms.heldBytes() - closedBytes
+    const heldBytes = this.heldBy('key_index') + this.accounts.clients.options.heldBytes() - closedBytes
     return Math.max(this.shares.unflushed, this.limitBytes - this.shares.runtime - heldBytes)
   }
 
@@ -317,9 +317,9 @@ export class MemoryBudget {
   #fits(kind: ClientKind): boolean {
     const { clients } = this.accounts
     const { part, spareBytes } = CLIENT_KINDS[kind]
-    const usedBytes = clients.terms.heldBytes()
-    if (usedBytes >= clients.terms.ceilingBytes() * part) return false
-    if (usedBytes < clients.terms.floorBytes * part) return true
+    const usedBytes = clients.options.heldBytes()
+    if (usedBytes >= clients.options.ceilingBytes() * part) return false
+    if (usedBytes < clients.options.floorBytes * part) return true
     // Ignore the amount by which the key index exceeds its limit. It must not keep out the client that would delete
     // keys.
     const excessBytes = Math.max(0, this.heldBy('key_index') - this.indexMax.bytes)
@@ -329,8 +329,8 @@ export class MemoryBudget {
   /** Memory that would still be free if clients and their incomplete requests took all they may. Can be negative. */
   get spareBytes(): number {
     let spareBytes = this.freeBytes
-    for (const { terms } of [this.accounts.clients, this.accounts.partial_requests])
-      spareBytes -= Math.max(0, terms.ceilingBytes() - Math.max(terms.floorBytes, terms.heldBytes()))
+    for (const { options } of [this.accounts.clients, this.accounts.partial_requests])
+      spareBytes -= Math.max(0, options.ceilingBytes() - Math.max(options.floorBytes, options.heldBytes()))
     return spareBytes
   }
 
@@ -368,7 +368,7 @@ export class MemoryBudget {
     // Close idle connections if the key index has grown into the memory that they use.
     this.closeIdleFor('watcher')
     for (const name of ['key_index', 'partial_requests', 'clients'] as const)
-      accounts[name].claim(accounts[name].terms.heldBytes() + this.limitBytes * AHEAD_PARTS[name])
+      accounts[name].claim(accounts[name].options.heldBytes() + this.limitBytes * AHEAD_PARTS[name])
     accounts.client_snapshots.claim(this.#clientSnapshotBytes())
     if (this.#deletionBalances > 0 && --this.#deletionBalances === 0) accounts.deletions.release()
     this.#ledger.balance()
@@ -440,7 +440,7 @@ export class MemoryBudget {
   /** Memory that clients use beyond their guaranteed part. It lowers the maximum of the key index. */
   #borrowedBytes(): number {
     const leastBytes = this.limitBytes * CLIENTS_PART_MIN * (1 - OUTPUT_PART)
-    return Math.max(0, this.accounts.clients.terms.heldBytes() - leastBytes)
+    return Math.max(0, this.accounts.clients.options.heldBytes() - leastBytes)
   }
 
   #metersOf(holder: MemoryHolderName | ClientMemoryHolder): Meter[] {

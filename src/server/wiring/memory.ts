@@ -125,7 +125,7 @@ export function clientMemory(env: ServerEnvironment): GrpcServerOptions['memory'
   const stream = clientMemoryCheck(env, 'streams')
   const checks = { request: stream, stream, connection: clientMemoryCheck(env, 'connections') }
   return {
-    outputFloorBytes: output.terms.floorBytes,
+    outputFloorBytes: output.options.floorBytes,
     outputBytesMax: () => output.bytesMax,
     hasRoomFor: (kind) => checks[kind](kind),
     largeRequests: proposals,

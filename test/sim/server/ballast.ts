@@ -25,15 +25,15 @@ export class Ballast {
   /** Describes a holder that has taken memory which the ballast has. */
   get excess(): string | undefined {
     for (const [i, keptBytes] of this.#keptBytes?.entries() ?? []) {
-      const heldBytes = this.#budget.accounts[ASKING[i]!].terms.heldBytes()
+      const heldBytes = this.#budget.accounts[ASKING[i]!].options.heldBytes()
       if (heldBytes > keptBytes + ITEM_BYTES) return `${heldBytes} bytes of ${ASKING[i]}, with room for ${keptBytes}`
     }
     return undefined
   }
 
   take(): void {
-    const terms = ASKING.map((holder) => this.#budget.accounts[holder].terms)
-    this.#keptBytes ??= terms.map(({ floorBytes, heldBytes }) => Math.max(floorBytes, heldBytes()))
+    const options = ASKING.map((holder) => this.#budget.accounts[holder].options)
+    this.#keptBytes ??= options.map(({ floorBytes, heldBytes }) => Math.max(floorBytes, heldBytes()))
   }
 
   release(): void {

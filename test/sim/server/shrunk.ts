@@ -35,7 +35,7 @@ export function shrinkBudget(scenario: Scenario, budget: MemoryBudget): MemoryBu
   for (const [holder, bytes] of features.has('small buffers') ? SMALL_BUFFERS : []) {
     Object.assign(budget.shares, { [holder]: bytes })
     // An account grants its floor whatever the share is.
-    Object.assign(budget.accounts[holder].terms, { floorBytes: bytes })
+    Object.assign(budget.accounts[holder].options, { floorBytes: bytes })
   }
   // The member then reopens to install a snapshot.
   if (features.has('one index')) Object.assign(budget.twoIndexesMax, { heapBytes: 0 })
