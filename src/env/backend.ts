@@ -71,7 +71,7 @@ export type BufferAllocator = (sizeBytes: number) => Uint8Array
 
 export interface Backend extends RowSource, FileOwner {
   /**
-   * Like `RowSource.scan`. It may allocate rows with `take`, and does not write to them after the scan has ended.
+   * Like `RowSource.scan`. It may allocate rows with `allocate`, and does not write to them after the scan has ended.
    * `wanted` lists some ascending keys of the range, about a thousand at most. The scan may leave out all other rows.
    */
   scan(
@@ -79,7 +79,7 @@ export interface Backend extends RowSource, FileOwner {
     lo: Uint8Array,
     hi: Uint8Array | undefined,
     sliceBytes?: number,
-    take?: BufferAllocator,
+    allocate?: BufferAllocator,
     wanted?: readonly Uint8Array[],
   ): AsyncIterable<BackendSlice>
   /**

@@ -125,7 +125,7 @@ export const nodeDirectories: Directories = {
     // Not needed on Windows, where a directory with open files cannot be moved.
     const fd = process.platform === 'win32' ? undefined : await promisify(open)(path, 'r').catch(() => undefined)
     if (fd === undefined) return undefined
-    const held: TrackedDirectory = {
+    const tracked: TrackedDirectory = {
       // The inode of the open descriptor is not cached, because some file systems renumber their inodes.
       isInPlace: async (at = path) => {
         const own = await promisify(fstat)(fd, { bigint: true })
@@ -135,8 +135,8 @@ export const nodeDirectories: Directories = {
       lock: () => lockShared(fd),
       close: () => promisify(close)(fd),
     }
-    if (await held.isInPlace().catch(() => false)) return held
-    await held.close()
+    if (await tracked.isInPlace().catch(() => false)) return tracked
+    await tracked.close()
     return undefined
   },
 }

@@ -67,9 +67,9 @@ export class AuthCalls implements MemberAuthApi {
     if (!authStore.enabled) return ANONYMOUS
     const token = tokenOf(call)
     if (token === undefined) return this.#callerByCertificate(call)
-    const checked = login.tokens.check(token, NO_WAIT)
-    if (checked instanceof Promise) return undefined
-    return checked === undefined ? this.#unknown(token) : { kind: 'user', ...checked }
+    const identity = login.tokens.check(token, NO_WAIT)
+    if (identity instanceof Promise) return undefined
+    return identity === undefined ? this.#unknown(token) : { kind: 'user', ...identity }
   }
 
   async callerLater(call: ServerCall, gaveUp: AbortSignal): Promise<Caller> {
@@ -84,9 +84,9 @@ export class AuthCalls implements MemberAuthApi {
     // caught up. A token still unknown then is from before a restore from a snapshot, and the cluster may never reach
     // the log index in it.
     if (check instanceof Promise) void this.#caughtUp().then(end)
-    const checked = await check
-    if (checked === undefined && gaveUp.aborted) return UNKNOWN
-    return checked === undefined ? this.#unknown(token) : { kind: 'user', ...checked }
+    const identity = await check
+    if (identity === undefined && gaveUp.aborted) return UNKNOWN
+    return identity === undefined ? this.#unknown(token) : { kind: 'user', ...identity }
   }
 
   lasting({ name }: Caller & { kind: 'user' }): Caller {

@@ -119,11 +119,12 @@ class World {
   async openStore(isSent = false): Promise<Store> {
     const { backend, clock } = this
     const options = { clock, logger: silentLogger, cacheBytes: 60_000, compactionSleepMs: 0 }
-    const restore = isSent ? new IndexRebuilder(backend, { ...options, indexesAtOnce: true }) : undefined
-    if (restore !== undefined) for await (const slice of backend.scan('key', bytes(''), undefined)) restore.add(slice)
-    restore?.end()
+    const rebuilder = isSent ? new IndexRebuilder(backend, { ...options, indexesAtOnce: true }) : undefined
+    if (rebuilder !== undefined)
+      for await (const slice of backend.scan('key', bytes(''), undefined)) rebuilder.add(slice)
+    rebuilder?.end()
     clock.turns = 'process'
-    return openStore(backend, options, restore).finally(() => (clock.turns = 'hand'))
+    return openStore(backend, options, rebuilder).finally(() => (clock.turns = 'hand'))
   }
 
   async open(largeReadBytes: number, isSent = false): Promise<this> {

@@ -108,7 +108,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
 
   onAppend(entries: readonly LogEntry[], written: Promise<void>): void {
     this.consensus.revocations.onAppend(entries)
-    this.cluster.firstContact.onAppend(this.consensus.driver.node.term, entries, written)
+    this.cluster.blankLogTracker.onAppend(this.consensus.driver.node.term, entries, written)
     for (const observer of this.#observers) observer.onAppend?.(entries, written)
   }
 

@@ -78,7 +78,7 @@ export class ReadBudget {
   #passed = { second: 0, bytes: 0 }
   /** Last time at which the client of an admitted read was seen to take a block. */
   #movedMs = -Infinity
-  readonly #room: WaitingCallMemory
+  readonly #waitingMemory: WaitingCallMemory
   /** Waiting reads, oldest first: all of them, and those of each client that has some. */
   readonly #queue = new Map<LargeRead, QueuedRead>()
   readonly #queueByClient = new Map<string, Set<QueuedRead>>()
@@ -93,7 +93,7 @@ export class ReadBudget {
     this.#clock = clock
     this.#bytesMax = bytesMax
     this.#allowance = allowance
-    this.#room = allowance?.waitingRoom ?? new WaitingCallMemory()
+    this.#waitingMemory = allowance?.waitingRoom ?? new WaitingCallMemory()
   }
 
   /** Reserved bytes; above the limit only while a single read needs more than that. */
@@ -126,11 +126,11 @@ export class ReadBudget {
     const own = this.#queueByClient.get(read.client) ?? new Set()
     this.#queueByClient.set(read.client, own.add(waiting))
     this.#queue.set(read, waiting)
-    this.#room.enter(callBytes)
+    this.#waitingMemory.enter(callBytes)
     if (this.#heldBy(read) === 0) this.#unserved.add(own)
     if (own.size >= this.#longest.size) this.#longest = own
     this.#admit()
-    if (this.#queue.has(read) && !this.#room.hasRoom()) this.#refuseFor(waiting)
+    if (this.#queue.has(read) && !this.#waitingMemory.hasRoom()) this.#refuseFor(waiting)
   }
 
   /** Changes the reservation of an admitted read. Returns false if it asks for more than can be spared. */
@@ -165,7 +165,7 @@ export class ReadBudget {
     const waiting = this.#queue.get(read)
     if (waiting === undefined) return
     this.#queue.delete(read)
-    this.#room.leave(waiting.callBytes)
+    this.#waitingMemory.leave(waiting.callBytes)
     const own = this.#queueByClient.get(read.client)!
     own.delete(waiting)
     if (own.size > 0) return

@@ -91,11 +91,11 @@ t.test('where a request is cut into packets makes no difference', (t) => {
     const whole = new Http1RequestNormalizer()
     const expected = whole.push(Buffer.from(sent, 'latin1')).toString('latin1')
     for (const length of [1, 2, 7]) {
-      const text = new Http1RequestNormalizer()
+      const normalizer = new Http1RequestNormalizer()
       let parsed = ''
-      for (const piece of piecesOf(sent, length)) parsed += text.push(piece).toString('latin1')
+      for (const piece of piecesOf(sent, length)) parsed += normalizer.push(piece).toString('latin1')
       t.equal(parsed, expected, JSON.stringify(sent))
-      t.equal(text.refusal?.status, whole.refusal?.status)
+      t.equal(normalizer.refusal?.status, whole.refusal?.status)
     }
   }
   t.end()

@@ -58,8 +58,8 @@ export class HttpServer {
       socket.destroy()
       return
     }
-    const text = new Http1RequestNormalizer()
-    const activity = new Activity(socket, text, this.#options)
+    const normalizer = new Http1RequestNormalizer()
+    const activity = new Activity(socket, normalizer, this.#options)
     this.#sockets.set(socket, activity)
     socket.once('close', () => {
       activity.close()
@@ -68,7 +68,7 @@ export class HttpServer {
     })
     this.#server ??= this.#open()
     this.#server.emit('connection', socket)
-    this.#readThrough(socket, this.#server, text, activity)
+    this.#readThrough(socket, this.#server, normalizer, activity)
   }
 
   #open(): Server {
@@ -83,7 +83,7 @@ export class HttpServer {
   }
 
   /** Replaces the 'data' listener of Node's parser, so that all input is throttled and normalized first. */
-  #readThrough(socket: Socket, server: Server, text: Http1RequestNormalizer, activity: Activity): void {
+  #readThrough(socket: Socket, server: Server, normalizer: Http1RequestNormalizer, activity: Activity): void {
     const [parse] = socket.listeners('data')
     invariant(parse !== undefined, 'the HTTP server listens for data')
     let timer: Timer | undefined
@@ -92,11 +92,11 @@ export class HttpServer {
       server.emit('clientError', error, socket)
     }
     const read = this.#reader.listener(socket, (chunk) => {
-      const bytes = text.push(chunk)
-      if (text.isOver) stop()
+      const bytes = normalizer.push(chunk)
+      if (normalizer.isOver) stop()
       if (bytes.length > 0) parse.call(socket, bytes)
-      if (text.refusal !== undefined) refuse(text.refusal)
-      else if (!text.isInHead) {
+      if (normalizer.refusal !== undefined) refuse(normalizer.refusal)
+      else if (!normalizer.isInHead) {
         timer?.cancel()
         timer = undefined
       } else
@@ -108,8 +108,8 @@ export class HttpServer {
       activity.update()
     }
     const onEnd = (): void => {
-      text.end()
-      if (text.refusal !== undefined) refuse(text.refusal)
+      normalizer.end()
+      if (normalizer.refusal !== undefined) refuse(normalizer.refusal)
     }
     const stop = (): void => {
       timer?.cancel()
@@ -162,7 +162,7 @@ export class HttpServer {
 /** Tracks whether a connection is idle: all its requests are read to their end, and all its responses are sent. */
 class Activity {
   readonly #socket: Socket
-  readonly #text: Http1RequestNormalizer
+  readonly #normalizer: Http1RequestNormalizer
   readonly #options: HttpServerOptions
   #openResponses = 0
   #inUseMs = IN_USE_MS
@@ -170,9 +170,9 @@ class Activity {
   /** Runs from the first pipelined request until all responses are sent. */
   #blockedCheck: Timer | undefined
 
-  constructor(socket: Socket, text: Http1RequestNormalizer, options: HttpServerOptions) {
+  constructor(socket: Socket, normalizer: Http1RequestNormalizer, options: HttpServerOptions) {
     this.#socket = socket
-    this.#text = text
+    this.#normalizer = normalizer
     this.#options = options
   }
 
@@ -216,7 +216,7 @@ class Activity {
     const socket = this.#socket
     const { idle, idleTimeoutMs, clock } = this.#options
     this.endIdle()
-    if (this.#openResponses > 0 || !this.#text.isBetweenRequests || socket.readableLength > 0 || socket.destroyed)
+    if (this.#openResponses > 0 || !this.#normalizer.isBetweenRequests || socket.readableLength > 0 || socket.destroyed)
       return
     this.#timer = clock.after(this.#inUseMs, () => {
       if (idleTimeoutMs !== undefined)

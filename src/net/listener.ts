@@ -79,7 +79,7 @@ export class Listener {
   readonly #options: ListenerOptions
   readonly #edge: Edge
   readonly #server: Server
-  readonly #setUps: ConnectionSetupQueue
+  readonly #setupQueue: ConnectionSetupQueue
   #tlsServer: tls.Server | undefined
   /** Connections that no protocol server has taken over yet. */
   readonly #unclaimed = new Set<Socket>()
@@ -100,7 +100,7 @@ export class Listener {
   constructor(options: ListenerOptions) {
     this.#options = options
     this.#edge = options.edge ?? NO_EDGE
-    this.#setUps = new ConnectionSetupQueue(options.clock)
+    this.#setupQueue = new ConnectionSetupQueue(options.clock)
     invariant(!options.spec.secure || options.tls !== undefined, 'a secure listener has TLS settings')
     this.#address = addressText(options.spec.address)
     this.#server = (options.sockets ?? systemSockets).createServer(
@@ -172,7 +172,7 @@ export class Listener {
     if (isFirst) for (const socket of [...this.#unclaimed]) this.#sniff(socket, false)
     for (const [socket, stop] of [...this.#waiting]) {
       stop()
-      this.#setUps.add(socket, () => this.#dispatch(socket, 'http2', true))
+      this.#setupQueue.add(socket, () => this.#dispatch(socket, 'http2', true))
     }
   }
 
@@ -256,7 +256,7 @@ export class Listener {
   #dispatch(socket: Socket, protocol: ReturnType<typeof protocolOf>, secured: boolean): void {
     const { spec } = this.#options
     if (protocol === 'tls' && !secured && this.#tlsServer !== undefined) {
-      this.#setUps.add(socket, () => this.#startTls(socket, this.#tlsServer!))
+      this.#setupQueue.add(socket, () => this.#startTls(socket, this.#tlsServer!))
       return
     }
     if (!secured && !spec.plain) {

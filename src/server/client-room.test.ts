@@ -13,11 +13,14 @@ t.test('the ledger bounds waiting calls before connections, and each kind of ref
     { availableBytes: GIB, source: 'machine', heapLimitBytes: GIB, share: 1, residentBytes: () => 0 },
   )
   const env = { memory, metrics: new MetricsRegistry(new Map()) }
-  const room = waitingRoomFor(env, 'reads')
-  while (room.heldBytes < GIB && room.hasRoom()) room.enter(WAITING_CALL_BYTES)
-  t.ok(room.heldBytes > 40_000 * WAITING_CALL_BYTES && room.heldBytes < GIB / 2, `${room.heldBytes} bytes`)
+  const waitingMemory = waitingRoomFor(env, 'reads')
+  while (waitingMemory.heldBytes < GIB && waitingMemory.hasRoom()) waitingMemory.enter(WAITING_CALL_BYTES)
+  t.ok(
+    waitingMemory.heldBytes > 40_000 * WAITING_CALL_BYTES && waitingMemory.heldBytes < GIB / 2,
+    `${waitingMemory.heldBytes} bytes`,
+  )
   t.same(
-    [room.hasRoom(), clientMemoryCheck(env, 'watchers')(), clientMemoryCheck(env, 'connections')()],
+    [waitingMemory.hasRoom(), clientMemoryCheck(env, 'watchers')(), clientMemoryCheck(env, 'connections')()],
     [false, false, true],
   )
   t.ok(waitingRoomFor(env, 'logins').hasRoom(), 'an operator can still log in')

@@ -48,7 +48,7 @@ export function refusalCounter(
 }
 
 export function waitingRoomFor(env: ClientMemoryEnvironment, resource: 'reads' | 'logins'): WaitingCallMemory {
-  const room = new WaitingCallMemory(clientMemoryCheck(env, resource))
-  env.memory.meter('connections', () => room.heldBytes)
-  return room
+  const waitingMemory = new WaitingCallMemory(clientMemoryCheck(env, resource))
+  env.memory.meter('connections', () => waitingMemory.heldBytes)
+  return waitingMemory
 }

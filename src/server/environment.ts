@@ -39,7 +39,7 @@ export interface ProcessPeers {
   /** Registers the service that answers this member's peer queries. */
   answer(id: MemberId, queries: Service): void
   /** Replaces the HTTP endpoints of the peer ports. Without it no member can join. */
-  readonly fetchPage?: PeerHttpGet
+  readonly httpGet?: PeerHttpGet
 }
 
 /** Gives a simulation access to the member of a server. */

@@ -62,8 +62,8 @@ type ForecastEnvironment = DiskEnvironment & { readonly lookup: LookupHost }
  */
 export async function forecastStart(config: ServerConfig, env: ForecastEnvironment): Promise<StartForecast> {
   const dataDir = await DiskDataDir.open(config, env, { onProgress: () => undefined, openCatalogue: openLevelCopy })
-  const intent = startSettingsOf(config, true, env.clock.wallMs())
-  const found = await steadySurvey(dataDir, intent)
+  const settings = startSettingsOf(config, true, env.clock.wallMs())
+  const found = await steadySurvey(dataDir, settings)
   const seen = await readSeenCluster(dataDir.fs, config.memberDir, config.initialClusterToken)
   const noBootstrap = whyNoBootstrap({ remembers: seen?.clusterId, onlyJoins: config.initialClusterState === 'join' })
   const steps: ForecastStep[] = []
@@ -80,8 +80,8 @@ export async function forecastStart(config: ServerConfig, env: ForecastEnvironme
   if (wrongFile !== undefined) return refused(wrongFile)
   const isAlone = async (): Promise<boolean> =>
     otherPeerUrls((await salvageLogIdentity(dataDir.fs, config.walDir, config.snapDir)).peerUrls, config).length === 0
-  const learnt: StepResults = isTroubled(intent, found) && (await isAlone()) ? { replacement: 'refused' } : {}
-  for (const { step, survey } of simulateStartSteps(intent, { ...found, inUse: undefined }, learnt)) {
+  const results: StepResults = isTroubled(settings, found) && (await isAlone()) ? { replacement: 'refused' } : {}
+  for (const { step, survey } of simulateStartSteps(settings, { ...found, inUse: undefined }, results)) {
     const problem = await clusterProblem(step, config, { ...env, fs: dataDir.fs })
     if (problem !== undefined) return refused(problem)
     const needs = await dataDir.needs(step, { ...survey, inUse: found.inUse })
@@ -102,17 +102,17 @@ export async function forecastStart(config: ServerConfig, env: ForecastEnvironme
   return { isInUse, steps, warnings }
 }
 
-const isTroubled = (intent: StartSettings, survey: DirectorySurvey): boolean =>
+const isTroubled = (settings: StartSettings, survey: DirectorySurvey): boolean =>
   survey.database.kind === 'corrupt' ||
-  [...simulateStartSteps(intent, { ...survey, inUse: undefined })].some(({ step }) =>
+  [...simulateStartSteps(settings, { ...survey, inUse: undefined })].some(({ step }) =>
     ['refuse', 'begin replacement'].includes(step.kind),
   )
 
-async function steadySurvey(dataDir: DiskDataDir, intent: StartSettings): Promise<DirectorySurvey> {
+async function steadySurvey(dataDir: DiskDataDir, settings: StartSettings): Promise<DirectorySurvey> {
   for (let left = LIVE_SURVEYS; ; left--) {
     try {
       const survey = await dataDir.survey()
-      if (left === 1 || survey.inUse === undefined || !isTroubled(intent, survey)) return survey
+      if (left === 1 || survey.inUse === undefined || !isTroubled(settings, survey)) return survey
     } catch (error) {
       if (left === 1 || errorCode(error) !== 'ENOENT') throw error
     }
@@ -166,16 +166,16 @@ const ASKS_OTHERS: readonly StartStep['kind'][] = [
  * Simulates a start. Yields each step with the predicted state of the directory before it, up to `open` or `refuse`.
  */
 export function* simulateStartSteps(
-  intent: StartSettings,
+  settings: StartSettings,
   first: DirectorySurvey,
-  known: StepResults = {},
+  firstResults: StepResults = {},
 ): Generator<{ readonly step: StartStep; readonly survey: DirectorySurvey }> {
-  for (let [survey, learnt] = [first, known]; ;) {
-    const step = nextStep(intent, survey, learnt)
+  for (let [survey, results] = [first, firstResults]; ;) {
+    const step = nextStep(settings, survey, results)
     yield { step, survey }
     if (step.kind === 'open' || step.kind === 'refuse') return
-    survey = { ...survey, ...effectOf(step, survey, intent) }
-    learnt = { ...learnt, ...resultsAfterStep(step), ...RESPONSES[step.kind] }
+    survey = { ...survey, ...effectOf(step, survey, settings) }
+    results = { ...results, ...resultsAfterStep(step), ...RESPONSES[step.kind] }
   }
 }
 
@@ -202,9 +202,9 @@ const RESPONSES: Partial<Record<StartStep['kind'], StepResults>> = {
 }
 
 /** Returns what a successful step changes on the disk, as far as the plan depends on it. */
-function effectOf(step: StartStep, survey: DirectorySurvey, intent: StartSettings): Partial<DirectorySurvey> {
+function effectOf(step: StartStep, survey: DirectorySurvey, settings: StartSettings): Partial<DirectorySurvey> {
   const { store, database, record, wal, orders } = survey
-  const isSealed = intent.hasKeys
+  const isSealed = settings.hasKeys
   const converted = store.kind === 'found' ? { ...store, needsUpgrade: false, isSealed } : store
   const index = 'index' in database ? database.index : NO_INDEX
   const built = {
@@ -213,7 +213,7 @@ function effectOf(step: StartStep, survey: DirectorySurvey, intent: StartSetting
     index,
     needsUpgrade: false,
     isSealed,
-    volume: NO_ROW_TOTALS,
+    rowTotals: NO_ROW_TOTALS,
   } as const
   switch (step.kind) {
     case 'clean up':

@@ -115,7 +115,7 @@ export class Server {
     // A member that cannot dial its peers may never become ready. Serve monitoring on the client port then, so that
     // `quorate status` can show the cause. In a new cluster, a refused connection only means that a peer has not
     // started yet, so the port stays unanswered, as in etcd.
-    const lateMs = wiring.member.cluster.firstContact.isBlank ? Infinity : env.clock.monotonicMs() + LEADERLESS_MS
+    const lateMs = wiring.member.cluster.blankLogTracker.isBlank ? Infinity : env.clock.monotonicMs() + LEADERLESS_MS
     const dialCheck = env.clock.every(DIAL_CHECK_MS, () => {
       const { hasLeader, links = [] } = wiring.links
       const isEarly = env.clock.monotonicMs() < lateMs

@@ -174,24 +174,33 @@ const fits = (rule: Row['name'], name: string): boolean =>
 export function classifyMemberPath(root: DirectoryKind, path: string, isDirectory = false): PathClassification {
   const companion = isDirectory ? '' : (COMPANION.exec(path)?.[0] ?? '')
   const names = path.slice(0, path.length - companion.length).split('/')
-  let facts: PathClassification = { isOwn: true, use: 'other', plain: 'never', isKept: false, isDisposable: false }
+  let classification: PathClassification = {
+    isOwn: true,
+    use: 'other',
+    plain: 'never',
+    isKept: false,
+    isDisposable: false,
+  }
   let kind = root
   for (const [i, name] of names.entries()) {
     const isFile = !isDirectory && i === names.length - 1
     const row = NAMES[kind].find((row) => isFile === (row.holds === undefined) && fits(row.name, name))
-    if (row === undefined) return { ...facts, isOwn: false, plain: 'maybe', isKept: false }
+    if (row === undefined) return { ...classification, isOwn: false, plain: 'maybe', isKept: false }
     const own = isFile && companion !== '' ? companionOf(row, companion) : row
-    facts = {
+    classification = {
       isOwn: true,
       // Files in a set-aside or temporary directory count under that directory's category, not their own.
-      use: (facts.isKept || facts.plain === 'maybe') && own.use !== 'kept' ? facts.use : (own.use ?? facts.use),
-      plain: facts.plain === 'maybe' ? 'maybe' : (own.plain ?? 'never'),
-      isKept: facts.isKept || own.isKept === true,
-      isDisposable: !facts.isKept && own.isDisposable === true,
+      use:
+        (classification.isKept || classification.plain === 'maybe') && own.use !== 'kept'
+          ? classification.use
+          : (own.use ?? classification.use),
+      plain: classification.plain === 'maybe' ? 'maybe' : (own.plain ?? 'never'),
+      isKept: classification.isKept || own.isKept === true,
+      isDisposable: !classification.isKept && own.isDisposable === true,
     }
     kind = row.holds ?? kind
   }
-  return companion === '.sealing' ? { ...facts, isKept: false } : facts
+  return companion === '.sealing' ? { ...classification, isKept: false } : classification
 }
 
 const companionOf = ({ name, use }: Row, ending: string): Row => ({

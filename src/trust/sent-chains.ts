@@ -62,21 +62,21 @@ export class SentChainChecker {
     this.#roomBytes = lostBytesMax
   }
 
-  /** Returns undefined if `judge` admits the chain. Call it once for a connection that has a certificate. */
-  refusalOf(socket: Connection, judge: ChainVerifier): string | undefined {
-    const { cas, nowMs } = judge
+  /** Returns undefined if `verifier` admits the chain. Call it once for a connection that has a certificate. */
+  refusalOf(socket: Connection, verifier: ChainVerifier): string | undefined {
+    const { cas, nowMs } = verifier
     const leaf = new X509Certificate(socket.getPeerCertificate().raw)
-    const ofLeaf = judge.leafRefusal(leaf)
+    const ofLeaf = verifier.leafRefusal(leaf)
     if (ofLeaf !== undefined) return ofLeaf
     // Leaves out trusted CAs, which Node.js adds to the linked chain even if the other side did not send them.
     const linked = [leaf, ...linkedIssuers(socket, cas).filter((one) => !cas.has(one))]
-    const settled = judge.settle(linked)
+    const settled = verifier.settle(linked)
     if (settled !== undefined) return settled.refusal
 
-    const ofLinked = judge.refusalOf(linked, false)
+    const ofLinked = verifier.refusalOf(linked, false)
     const key = linked.reduce((hash, { raw }) => hash.update(raw), createHash('sha256')).digest('base64')
     const kept = this.#admitted.get(key)
-    if (kept !== undefined && judge.refusalOf(kept, false) === undefined) return remember(this.#admitted, key, kept)
+    if (kept !== undefined && verifier.refusalOf(kept, false) === undefined) return remember(this.#admitted, key, kept)
     const refusedKey = `${key} ${cas.digest} ${ofLinked}`
     const last = this.#refused.get(refusedKey)
     if (last !== undefined && nowMs >= last.atMs && nowMs < last.atMs + last.waitMs) return last.refusal
@@ -86,7 +86,7 @@ export class SentChainChecker {
     // Uses the whole chain only if it starts with `leaf`: the handshake proved possession of that key and no other.
     if (sent[0]?.raw.equals(leaf.raw) !== true) return ofLinked
     const refusal =
-      sent.length > SENT_MAX ? `x509: a chain of more than ${SENT_MAX} certificates` : judge.refusalOf(sent, true)
+      sent.length > SENT_MAX ? `x509: a chain of more than ${SENT_MAX} certificates` : verifier.refusalOf(sent, true)
     if (!isLost) return refusal
     if (refusal === undefined) return remember(this.#admitted, key, sent)
     const waitMs = Math.min(WAIT_MAX_MS, last === undefined ? WAIT_MIN_MS : 2 * last.waitMs)

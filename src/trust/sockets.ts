@@ -78,10 +78,10 @@ export function clientCertificateError(
     if (!hasCertificate(socket.getPeerCertificate())) return "tls: client didn't provide a certificate"
     if (!isVerified || revoked !== undefined) {
       const nowMs = Date.now()
-      const judge = isVerified
+      const verifier = isVerified
         ? afterOpenssl(cas, nowMs, revoked)
         : goRulesVerifier(cas, { usage: 'client', hosts: [], nowMs }, revoked)
-      const refusal = chains.refusalOf(socket, judge)
+      const refusal = chains.refusalOf(socket, verifier)
       if (refusal !== undefined) return refusal
     }
     socket.authorized = true

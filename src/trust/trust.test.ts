@@ -65,8 +65,8 @@ class LeakingRuntime {
         return once.pop() ?? read(names[0]!)
       },
     }
-    const judge = goRulesVerifier(this.cas, { usage: 'client', hosts: [], nowMs: this.nowMs }, this.revoked)
-    return this.#chains.refusalOf(socket as unknown as TLSSocket, judge) ?? 'admitted'
+    const verifier = goRulesVerifier(this.cas, { usage: 'client', hosts: [], nowMs: this.nowMs }, this.revoked)
+    return this.#chains.refusalOf(socket as unknown as TLSSocket, verifier) ?? 'admitted'
   }
 }
 

@@ -38,7 +38,7 @@ const start = (fs: SimFileSystem, token: string, peers: Peer[] = []) => {
   const list = [`--initial-advertise-peer-urls=${urlOf(1n)}`, `--initial-cluster=m1=${urlOf(1n)},m2=${urlOf(2n)}`]
   const outcome = loadConfig([...flags, ...list], {}, () => new Uint8Array())
   if (outcome.kind !== 'run') throw new Error('the flags are valid')
-  const fetch: PeerHttpGet = async (url) => {
+  const httpGet: PeerHttpGet = async (url) => {
     const peer = peers[Number(new URL(url).port) - 2] ?? 'down'
     if (peer === 'down') throw new Error('connection refused')
     if (peer === 'old') return { status: 404, headers: {}, body: '' }
@@ -47,7 +47,7 @@ const start = (fs: SimFileSystem, token: string, peers: Peer[] = []) => {
   }
   const clock = new HandClock()
   const { logger, lines } = recordingLogger()
-  return { known: new KnownCluster(outcome.config, { fs, clock, logger }, fetch), clock, lines }
+  return { known: new KnownCluster(outcome.config, { fs, clock, logger }, httpGet), clock, lines }
 }
 
 const memberWith = (...removed: bigint[]) => ({

@@ -132,10 +132,10 @@ class Machine {
       driver: { node, step: () => void (node.committed = index(NEW)) },
       machine: { applied: { index: index(OLD), term: term(1) } },
     })
-    const receipt = await receiver.begin(message)
-    for (const chunk of await chunksOf(rowsAt(NEW), IDS.clusterId, NEW, termOf(NEW))) await receipt!.write(chunk)
+    const writer = await receiver.begin(message)
+    for (const chunk of await chunksOf(rowsAt(NEW), IDS.clusterId, NEW, termOf(NEW))) await writer!.write(chunk)
     if (this.plants.logsFirst === true) await log()
-    await receipt!.finish()
+    await writer!.finish()
     if (this.plants.takesFirst === true) await receiver.take(POINT)
     if (this.plants.logsFirst !== true) await log()
     if (this.plants.takesFirst !== true) await receiver.take(POINT)

@@ -123,10 +123,10 @@ class Machine {
       report: { step: () => undefined },
       indexes: new BudgetedIndexBuilder(memory, logger),
       onRows: () => undefined,
-      fetch: alone,
-      rebuild: new SelfReplacement(config, env, { fetch: alone, ask: alone, eventHistory }),
+      httpGet: alone,
+      rebuild: new SelfReplacement(config, env, { httpGet: alone, ask: alone, eventHistory }),
       formation: undefined,
-      firstState: undefined,
+      initialRestore: undefined,
     }
     try {
       const { state, started } = await bootstrap(config, env, parts, resources)

@@ -94,28 +94,29 @@ const CONVERSIONS: readonly StartStep['kind'][] = ['create keyring', 'import', '
 
 /** Returns the first rule that the plan breaks. */
 function problemOf(
-  intent: StartSettings,
+  settings: StartSettings,
   first: DirectorySurvey,
-  learnt: StepResults,
+  results: StepResults,
   seen: Set<string>,
 ): string | undefined {
   const kinds: StartStep['kind'][] = []
-  for (const { step, survey } of simulateStartSteps(intent, first, learnt)) {
+  for (const { step, survey } of simulateStartSteps(settings, first, results)) {
     const { kind } = step
     const { store, database, log, wal, keyring, record } = survey
     seen.add(kind)
     if (kinds.push(kind) > STEPS_MAX) return `no end: ${kinds.join(', ')}`
     if (kind === 'refuse') {
       if (step.remedy === undefined && !REMEDY.test(step.error.message)) return `no remedy: ${step.error.message}`
-      const isForeseen = learnt.corruption === undefined && learnt.replacement === undefined
+      const isForeseen = results.corruption === undefined && results.replacement === undefined
       return isForeseen && kinds.some((kind) => CONVERSIONS.includes(kind)) ? 'converts, then refuses' : undefined
     }
     if (survey.inUse !== undefined) return 'works beside another process'
-    if (!intent.hasKeys && keyring !== 'missing' && kind !== 'remove keyring') return 'works without the keys'
+    if (!settings.hasKeys && keyring !== 'missing' && kind !== 'remove keyring') return 'works without the keys'
     if (kind === 'remove keyring' && keyring !== 'unused') return 'removes a keyring that is in use'
-    if (intent.hasKeys && writesEncryptedData(intent, step) && keyring === 'missing') return 'seals without a keyring'
+    if (settings.hasKeys && writesEncryptedData(settings, step) && keyring === 'missing')
+      return 'seals without a keyring'
     if (kind === 'set data aside' && record?.stage !== 'replaced') return 'drops the data of a member of the cluster'
-    if (kind === 'begin replacement' && (!intent.selfHealing || intent.forceNewCluster))
+    if (kind === 'begin replacement' && (!settings.selfHealing || settings.forceNewCluster))
       return 'heals against the flags'
     if (kind === 'set database aside' && database !== DATABASES.unused && database !== DATABASES.spare) {
       return 'drops a database that is needed'
@@ -130,7 +131,8 @@ function problemOf(
     if (log !== 'present' && step.start === undefined) return 'opens without an identity'
     if (survey.hasLeftovers || survey.isImportUnfinished) return 'opens an unfinished directory'
     if (store.kind !== 'corrupt' && !['missing', 'older'].includes(database.kind)) return 'opens a stale store'
-    if (store.kind === 'found' && (store.needsUpgrade || store.isSealed !== intent.hasKeys)) return 'opens unconverted'
+    if (store.kind === 'found' && (store.needsUpgrade || store.isSealed !== settings.hasKeys))
+      return 'opens unconverted'
   }
   return undefined
 }
@@ -141,10 +143,10 @@ t.test('each pair of a disk state and flags has safe steps, or a refusal with it
   for (const survey of SURVEYS) {
     // These end the plan, or are gone, before any step can fail.
     const failures = survey.inUse !== undefined || survey.hasLeftovers ? [{}] : FAILURES
-    for (const intent of INTENTS) {
-      for (const learnt of failures) {
-        const problem = problemOf(intent, survey, learnt, seen)
-        if (problem !== undefined && !examples.has(problem)) examples.set(problem, { survey, intent, learnt })
+    for (const settings of INTENTS) {
+      for (const results of failures) {
+        const problem = problemOf(settings, survey, results, seen)
+        if (problem !== undefined && !examples.has(problem)) examples.set(problem, { survey, settings, results })
       }
     }
   }

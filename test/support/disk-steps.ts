@@ -14,7 +14,7 @@ export async function runDiskSteps(
   directories: BackendDirectories,
   options: Partial<DiskParts> = {},
 ): Promise<void> {
-  const intent: StartSettings = {
+  const settings: StartSettings = {
     ...directory,
     initialClusterState: 'new',
     forceNewCluster: false,
@@ -43,11 +43,11 @@ export async function runDiskSteps(
     for await (const slice of backend.scan('meta', EMPTY_BYTES, undefined)) rows.push(...slice)
     await backend.close()
     const meta = (key: Uint8Array) => rows.find((row) => equalBytes(row.key, key))?.value
-    return { needsUpgrade: false, isSealed: false, meta, volume: NO_ROW_TOTALS }
+    return { needsUpgrade: false, isSealed: false, meta, rowTotals: NO_ROW_TOTALS }
   }
   for (let isImported = false; ;) {
     const survey = await surveyDirectory(directory, { fs, encryption: undefined, surveyStore })
-    const step = nextStep(intent, survey, { isImported })
+    const step = nextStep(settings, survey, { isImported })
     if (step.kind === 'refuse') throw step.error
     if (step.kind === 'open' || step.kind === 'bootstrap') return
     await runDiskStep(step as DiskStep, survey, directory, parts)

@@ -59,11 +59,11 @@ async function campaign(
   caller: Caller,
   signal: AbortSignal,
 ): Promise<v3electionpb.CampaignResponse> {
-  const participant = new LockContender(options, call, caller, name, signal)
-  const queued = await participant.acquire(lease, value)
+  const contender = new LockContender(options, call, caller, name, signal)
+  const queued = await contender.acquire(lease, value)
   // Differs: etcd elects a candidate whose key was deleted during the wait.
   if (queued === undefined) throw new CallFailed(errors.electionNotLeader)
-  return messageOf(CampaignResponse, { header: queued.header, leader: leaderKeyOf(participant, queued) })
+  return messageOf(CampaignResponse, { header: queued.header, leader: leaderKeyOf(contender, queued) })
 }
 
 const leaderKeyOf = (
@@ -72,32 +72,32 @@ const leaderKeyOf = (
 ): v3electionpb.LeaderKey => messageOf(LeaderKey, { name, key, rev: createRevision, lease: session.lease })
 
 async function proclaim(
-  calls: InProcessClient,
+  client: InProcessClient,
   { leader: leaderKey, value }: v3electionpb.ProclaimRequest,
 ): Promise<v3electionpb.ProclaimResponse> {
-  const { key, rev, lease } = await withLease(calls, leaderKey)
-  const { succeeded, header } = await calls.txn(conditionalTxn(createRevisionEquals(key, rev), put(key, value, lease)))
+  const { key, rev, lease } = await withLease(client, leaderKey)
+  const { succeeded, header } = await client.txn(conditionalTxn(createRevisionEquals(key, rev), put(key, value, lease)))
   if (!succeeded) throw new CallFailed(errors.electionNotLeader)
   return messageOf(ProclaimResponse, { header })
 }
 
 /** Resigning a lost leadership is a no-op; only the revision in the response shows it. */
 async function resign(
-  calls: InProcessClient,
+  client: InProcessClient,
   request: v3electionpb.ResignRequest,
 ): Promise<v3electionpb.ResignResponse> {
-  const { key, rev } = await withLease(calls, request.leader)
-  const { header } = await calls.txn(conditionalTxn(createRevisionEquals(key, rev), deleteKeyOp(key)))
+  const { key, rev } = await withLease(client, request.leader)
+  const { header } = await client.txn(conditionalTxn(createRevisionEquals(key, rev), deleteKeyOp(key)))
   return messageOf(ResignResponse, { header })
 }
 
 /** Grants a lease for a leader key without one, even where it is not needed (as in etcd). */
 async function withLease(
-  calls: InProcessClient,
+  client: InProcessClient,
   leaderKey: v3electionpb.LeaderKey | undefined,
 ): Promise<v3electionpb.LeaderKey> {
   if (leaderKey === undefined) throw new CallFailed(errors.missingLeaderKey)
-  leaderKey.lease = (await openSession(calls, leaderKey.lease)).lease
+  leaderKey.lease = (await openSession(client, leaderKey.lease)).lease
   return leaderKey
 }
 

@@ -20,10 +20,10 @@ export class LockKeysInUse {
   readonly #uses = new TextMap<Key, LockKeyUse>()
   /** Mod revisions of the keys with which a call acquired a lock or leadership, oldest first. */
   readonly #grants = new Set<number>()
-  readonly #withdrawals: LockKeyRemover
+  readonly #keyRemover: LockKeyRemover
 
-  constructor(withdrawals: LockKeyRemover) {
-    this.#withdrawals = withdrawals
+  constructor(keyRemover: LockKeyRemover) {
+    this.#keyRemover = keyRemover
   }
 
   /** Registers a call; `end` must be called once for each. */
@@ -50,6 +50,6 @@ export class LockKeysInUse {
   async end(key: Uint8Array, use: LockKeyUse): Promise<void> {
     if (--use.calls > 0) return
     this.#uses.delete(keyOf(key))
-    if (use.written !== undefined && !use.isGranted) await this.#withdrawals.withdraw(use.written)
+    if (use.written !== undefined && !use.isGranted) await this.#keyRemover.withdraw(use.written)
   }
 }

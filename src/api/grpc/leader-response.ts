@@ -21,11 +21,11 @@ export const leaderCodec: Codec<LazyLeader> = {
 
 /** Reads the current leader's key and value. If there is no leader, the response has only a header. */
 export async function readLeader(
-  calls: InProcessClient,
+  client: InProcessClient,
   queue: LockQueueRange,
   signal: AbortSignal,
 ): Promise<LazyLeader> {
-  const range = await calls.range(oldestPairRequest(queue), signal, (response) => lazyPairsOf(response) !== undefined)
+  const range = await client.range(oldestPairRequest(queue), signal, (response) => lazyPairsOf(response) !== undefined)
   const response = messageOf(LeaderResponse, { header: range.header, kv: range.kvs[0] })
   return Object.assign(response, { lazyKv: lazyPairsOf(range) })
 }

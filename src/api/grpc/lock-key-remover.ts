@@ -61,21 +61,21 @@ export class LockKeyRemover {
    * Resolves when the key is removed or the first attempt has failed; later attempts continue in the background. Never
    * rejects.
    */
-  async withdraw(left: AbandonedLockKey): Promise<void> {
-    const isDone = await this.#tryRemove(left, left.reuse === 'now')
-    if (!isDone && this.#retries < RETRIES_MAX) void this.#retry(left)
+  async withdraw(abandoned: AbandonedLockKey): Promise<void> {
+    const isDone = await this.#tryRemove(abandoned, abandoned.reuse === 'now')
+    if (!isDone && this.#retries < RETRIES_MAX) void this.#retry(abandoned)
   }
 
-  async #retry(left: AbandonedLockKey): Promise<void> {
+  async #retry(abandoned: AbandonedLockKey): Promise<void> {
     this.#retries++
     do await sleep(this.#clock, RETRY_MS)
-    while (!(await this.#tryRemove(left, left.reuse !== 'never')))
+    while (!(await this.#tryRemove(abandoned, abandoned.reuse !== 'never')))
     this.#retries--
   }
 
   /** Returns false when another attempt is needed. */
-  async #tryRemove(left: AbandonedLockKey, sparesOldest: boolean): Promise<boolean> {
-    const request = sparesOldest ? removalUnlessOldest(left) : removal(left)
+  async #tryRemove(abandoned: AbandonedLockKey, sparesOldest: boolean): Promise<boolean> {
+    const request = sparesOldest ? removalUnlessOldest(abandoned) : removal(abandoned)
     try {
       await this.#channel.unary(KVService, KVService.methods.txn, request, { origin: ORIGIN, caller: MEMBER })
       return true
@@ -89,12 +89,12 @@ export class LockKeyRemover {
 const removal = ({ key, modRevision }: AbandonedLockKey): etcdserverpb.TxnRequest =>
   conditionalTxn(modRevisionEquals(key, modRevision), deleteKeyOp(key))
 
-function removalUnlessOldest(left: AbandonedLockKey): etcdserverpb.TxnRequest {
-  const isOldest = createRevisionEquals(left.queue.prefix, left.createRevision - 1)
+function removalUnlessOldest(abandoned: AbandonedLockKey): etcdserverpb.TxnRequest {
+  const isOldest = createRevisionEquals(abandoned.queue.prefix, abandoned.createRevision - 1)
   isOldest.result = CompareResult.GREATER
-  isOldest.rangeEnd = left.queue.end
+  isOldest.rangeEnd = abandoned.queue.end
   return messageOf(etcdserverpb.TxnRequest, {
     compare: [isOldest],
-    failure: [requestOpWith({ requestTxn: removal(left) })],
+    failure: [requestOpWith({ requestTxn: removal(abandoned) })],
   })
 }

@@ -56,14 +56,14 @@ export interface LockSession {
   readonly isShared: boolean
 }
 
-export async function openSession(calls: InProcessClient, lease: LeaseId): Promise<LockSession> {
+export async function openSession(client: InProcessClient, lease: LeaseId): Promise<LockSession> {
   if (lease !== NO_LEASE) return { lease, isShared: true }
-  return { lease: await calls.grant(LEASE_TTL_SECONDS), isShared: false }
+  return { lease: await client.grant(LEASE_TTL_SECONDS), isShared: false }
 }
 
 /** One Lock or Campaign call, from entering the queue until it is first in the queue or gives up. */
 export class LockContender {
-  readonly calls: InProcessClient
+  readonly client: InProcessClient
   readonly name: Uint8Array
   readonly #user: Caller | undefined
   readonly #signal: AbortSignal
@@ -80,7 +80,7 @@ export class LockContender {
     // A call that starts before `auth enable` has no user. Its inner calls are then identified one by one, because its
     // certificate may name a user once authentication is on.
     this.#user = caller.kind === 'user' ? options.member.auth.lasting(caller) : undefined
-    this.calls = new InProcessClient(options.channel, call, this.#user)
+    this.client = new InProcessClient(options.channel, call, this.#user)
     // Copy the name: a view would keep the whole request in memory, and the call may wait for hours.
     this.name = copyBytes(name)
     this.#signal = signal
@@ -94,7 +94,7 @@ export class LockContender {
    */
   async acquire(lease: LeaseId, value?: Uint8Array): Promise<LockQueueEntry | undefined> {
     const { keysInUse } = this.#options
-    const session = await openSession(this.calls, lease)
+    const session = await openSession(this.client, lease)
     const queue = lockQueueRange(this.name)
     const key = lockKeyForLease(queue, session.lease)
     const use = keysInUse.begin(key)
@@ -129,7 +129,7 @@ export class LockContender {
   ): Promise<LockQueueEntry | undefined> {
     const { clock, keysInUse } = this.#options
     const startedMs = clock.monotonicMs()
-    const response = await this.calls.txn(enterQueueTxn(queue, key, value ?? EMPTY_BYTES, session.lease))
+    const response = await this.client.txn(enterQueueTxn(queue, key, value ?? EMPTY_BYTES, session.lease))
     const queued = new LockQueueEntry(queue, key, session, response)
     const { createRevision, found } = queued
     if (found === undefined) {
@@ -148,7 +148,7 @@ export class LockContender {
       createRevisionEquals(key, createRevision),
       put(key, value ?? valueOf(found), session.lease),
     )
-    const { succeeded, header } = await this.calls.txn(rewrite)
+    const { succeeded, header } = await this.client.txn(rewrite)
     if (!succeeded) return undefined
     use.written = { queue, key, createRevision, modRevision: header?.revision ?? 0, reuse: 'now' }
     return queued
@@ -156,17 +156,17 @@ export class LockContender {
 
   /** Waits until all older keys of the queue are gone. Returns false if the call's own key was deleted meanwhile. */
   async #waitUntilFirst(queued: LockQueueEntry): Promise<boolean> {
-    const { calls } = this
+    const { client } = this
     const signal = this.#signal
     for (;;) {
-      const { header, kvs } = await calls.range(predecessorRequest(queued.queue, queued.createRevision), signal)
+      const { header, kvs } = await client.range(predecessorRequest(queued.queue, queued.createRevision), signal)
       const before = kvs[0]
       if (before === undefined) break
       const create = watchAfter(header, keyBytesOf(before))
       // If a compaction cancels the watch, this loop just ends, and the outer loop reads the queue again.
-      for await (const { events } of calls.watch(create, signal)) if (events.some(isDeletion)) break
+      for await (const { events } of client.watch(create, signal)) if (events.some(isDeletion)) break
     }
-    const { header, kvs } = await calls.range(singleKeyRequest(queued.key), signal)
+    const { header, kvs } = await client.range(singleKeyRequest(queued.key), signal)
     throwIfDisconnected(signal)
     // The user may have lost the write permission during the wait. The reads above checked only the read permission.
     const refusal =

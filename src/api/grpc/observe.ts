@@ -15,13 +15,13 @@ const { LeaderResponse } = v3electionpb
 type Header = etcdserverpb.ResponseHeader | undefined
 
 export class ElectionObserveStream implements StreamHandler<v3electionpb.LeaderRequest> {
-  readonly #calls: InProcessClient
+  readonly #client: InProcessClient
   readonly #call: StreamCall<v3electionpb.LeaderResponse>
   readonly #gone = new AbortController()
   #onDrain: (() => void) | undefined
 
   constructor(channel: LocalChannel, call: StreamCall<v3electionpb.LeaderResponse>) {
-    this.#calls = new InProcessClient(channel, call)
+    this.#client = new InProcessClient(channel, call)
     this.#call = call
   }
 
@@ -60,11 +60,11 @@ export class ElectionObserveStream implements StreamHandler<v3electionpb.LeaderR
    */
   async #sendLeader(queue: LockQueueRange): Promise<{ key: Uint8Array; header: Header } | undefined> {
     const { signal } = this.#gone
-    const current = await readLeader(this.#calls, queue, signal)
+    const current = await readLeader(this.#client, queue, signal)
     const { header, kv, lazyKv } = current
     if (lazyKv !== undefined) {
       const keyRequest = Object.assign(oldestKeyRequest(queue), { revision: header!.revision })
-      const [{ kvs }] = await Promise.all([this.#calls.range(keyRequest, signal), this.#send(current)])
+      const [{ kvs }] = await Promise.all([this.#client.range(keyRequest, signal), this.#send(current)])
       return { key: keyBytesOf(kvs[0]!), header }
     }
     const first = kv === undefined ? await this.#firstPut(queue, header) : { header, kv }
@@ -82,7 +82,7 @@ export class ElectionObserveStream implements StreamHandler<v3electionpb.LeaderR
     const create = watchAfter(after, queue.prefix)
     create.rangeEnd = queue.end
     create.filters = [etcdserverpb.FilterType.NODELETE]
-    for await (const { header, events } of this.#calls.watch(create, this.#gone.signal)) {
+    for await (const { header, events } of this.#client.watch(create, this.#gone.signal)) {
       const kv = events[0] && mvccpb.EventCodec.decode(events[0]).kv
       if (kv === undefined || header === undefined) continue
       header.revision = modRevisionOf(kv)
@@ -96,7 +96,7 @@ export class ElectionObserveStream implements StreamHandler<v3electionpb.LeaderR
    * compacted.
    */
   async #sendUpdates(key: Uint8Array, after: Header): Promise<boolean> {
-    for await (const { header, events } of this.#calls.watch(watchAfter(after, key), this.#gone.signal)) {
+    for await (const { header, events } of this.#client.watch(watchAfter(after, key), this.#gone.signal)) {
       for (const event of events) {
         if (isDeletion(event)) return true
         const { kv } = mvccpb.EventCodec.decode(event)

@@ -358,7 +358,7 @@ t.test('responds with 500 if the status page cannot be loaded', async (t) => {
     logger: silentLogger,
     clientUrls: () => [],
     // Loading reads this option, so it fails whether or not the page's files are built.
-    get recentFigures(): never {
+    get chartHistory(): never {
       throw new Error('no page')
     },
   }

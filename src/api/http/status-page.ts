@@ -14,7 +14,7 @@ export interface StatusPageOptions {
   readonly logger: Logger
   /** Client URLs of all members: the page may connect to these only. */
   readonly clientUrls: () => readonly string[]
-  readonly recentFigures: ChartHistory
+  readonly chartHistory: ChartHistory
 }
 
 const HISTORY = '/ui/history.json'
@@ -30,10 +30,10 @@ const TYPES: Readonly<Record<string, string>> = {
 /** Directories of the page: next to the bundled program, or relative to the compiled sources. */
 const DIRECTORIES = ['ui/', '../../../bundle/ui/'].map((path) => fileURLToPath(new URL(path, import.meta.url)))
 
-export async function openStatusPage({ clientUrls, recentFigures }: StatusPageOptions): Promise<HttpPathHandler> {
+export async function openStatusPage({ clientUrls, chartHistory }: StatusPageOptions): Promise<HttpPathHandler> {
   const files = new Map((await readPage()).map(([name, bytes]) => [pathOf(name), bytes]))
   return (request, response, path) => {
-    const body = path === HISTORY ? JSON.stringify(recentFigures) : files.get(path)
+    const body = path === HISTORY ? JSON.stringify(chartHistory) : files.get(path)
     if (path === '/ui/') send(response, 307, { Location: '../ui' }, '')
     else if (body === undefined) notFound(request, response)
     else if (request.method !== 'GET' && request.method !== 'HEAD')

@@ -46,7 +46,7 @@ export class Gateway {
   readonly #options: GatewayOptions
   readonly #routes: ReadonlyMap<string, GatewayRoute>
   readonly #budget: PartialRequestBudget & ChunkBufferBudget
-  readonly #inOrder = new PipelinedRequestQueue()
+  readonly #requestQueue = new PipelinedRequestQueue()
   readonly #websockets: Websockets
   /** Calls in progress. */
   readonly #calls = new Set<JsonCall>()
@@ -86,7 +86,7 @@ export class Gateway {
   /** Handles a request; `path` is its decoded path. */
   respond(request: IncomingMessage, response: ServerResponse, path: string): void {
     const { invoker, peerOf } = this.#options
-    this.#inOrder.run(request, response, () => {
+    this.#requestQueue.run(request, response, () => {
       if (!isUpgradeRequest(request)) return this.#serveHttp(request, response, path)
       this.#serveWebsocket(request, response, path).catch((error: unknown) => {
         invoker.edge.contain(error, peerOf(request.socket))
@@ -103,10 +103,10 @@ export class Gateway {
 
   #serveHttp(request: IncomingMessage, response: ServerResponse, path: string): void {
     const { headers, method, socket } = request
-    const outlet = new HttpResponseSink(response, this.#options.clock, this.#budget, () => call?.drained())
+    const sink = new HttpResponseSink(response, this.#options.clock, this.#budget, () => call?.drained())
     const errorForm = errorFormFor(headers['user-agent'])
     const head = { path, method, headers, origin: this.#origin(headers, socket), errorForm }
-    const call = this.#open(head, outlet, request)
+    const call = this.#open(head, sink, request)
     let ignoredBytes = 0
     request.on('data', (chunk: Buffer) => {
       // Ignore input once the response has ended. Otherwise a request that the HTTP server has refused for a malformed
@@ -140,12 +140,12 @@ export class Gateway {
   }
 
   /** Starts a call, or sends the refusal and returns undefined. */
-  #open(head: RequestHead, outlet: JsonResponseSink, source: CallSetup['source']): JsonCall | undefined {
+  #open(head: RequestHead, sink: JsonResponseSink, source: CallSetup['source']): JsonCall | undefined {
     const { invoker, clock, receiveBytesMax, stoppedStatus } = this.#options
     const { errorForm, headers, origin } = head
     const refuse = (status: Status): undefined => {
       if (endpoint !== undefined) invoker.refused(endpoint, origin, status)
-      outlet.fail(status, failureJson(status, errorForm))
+      sink.fail(status, failureJson(status, errorForm))
       return undefined
     }
     const route = this.#routes.get(head.path)
@@ -161,7 +161,7 @@ export class Gateway {
       budget: this.#budget,
       route,
       endpoint,
-      outlet,
+      sink,
       source,
       errorForm,
       options: { origin, deadlineMs },

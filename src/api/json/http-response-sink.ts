@@ -22,7 +22,7 @@ export class HttpResponseSink implements JsonResponseSink {
   /** Pieces not passed to the response yet. */
   readonly #pieces: Uint8Array[] = []
   readonly #chunks: HttpChunkFramer
-  /** Set once this outlet writes the chunk framing itself: Node.js would make a chunk of each piece. */
+  /** Set once this sink writes the chunk framing itself: Node.js would make a chunk of each piece. */
   #isFraming = false
   #isAwaitingDrain = false
   #isEnding = false

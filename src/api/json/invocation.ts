@@ -21,7 +21,7 @@ export interface InvocationSetup {
   readonly route: GatewayRoute
   readonly endpoint: Endpoint
   readonly options: LocalCallOptions
-  readonly outlet: JsonResponseSink
+  readonly sink: JsonResponseSink
   readonly errorForm: ErrorForm
   /** Called when the client stops reading. No response follows until `resume`. */
   readonly onBlocked: () => void
@@ -41,27 +41,27 @@ export interface Invocation {
 
 /** Opens a stream at once; a unary call begins with its request. */
 export function startInvocation(setup: InvocationSetup): Invocation {
-  const { invoker, endpoint, clock, options, route, outlet, errorForm, onBlocked } = setup
+  const { invoker, endpoint, clock, options, route, sink, errorForm, onBlocked } = setup
   if (isUnary(endpoint)) {
     const sendPart = (json: string): void => {
-      if (outlet.part(json, false)) return
+      if (sink.part(json, false)) return
       call.pause()
       onBlocked()
     }
     // Exceptions are caught here, because they would be fatal in the member's code, which calls this. The call has
-    // already ended, so the error goes straight to the outlet.
+    // already ended, so the error goes straight to the sink.
     const sendLast = (json: () => string): void => {
       try {
-        outlet.respond(json())
+        sink.respond(json())
       } catch (error) {
         const status = call.contain(error)
-        outlet.fail(status, failureJson(status, errorForm))
+        sink.fail(status, failureJson(status, errorForm))
       }
     }
     const call: LocalUnary = new LocalUnary(invoker, endpoint, clock, options, {
       resolve: (response) => sendLast(() => route.response.toJson(response)),
       receiveLarge: () => jsonReceiver(route, sendPart, sendLast),
-      reject: ({ status }) => outlet.fail(status, failureJson(status, errorForm)),
+      reject: ({ status }) => sink.fail(status, failureJson(status, errorForm)),
     })
     return {
       request: (message, sizeBytes) => call.start(message, sizeBytes),
@@ -75,7 +75,7 @@ export function startInvocation(setup: InvocationSetup): Invocation {
   const sendResult = (json: string, isLast: boolean): void => {
     const text = (isFirst ? '{"result":' : '') + escapeHtml(json)
     isFirst = isLast
-    if (isLast ? outlet.message(`${text}}`) : outlet.part(text, true)) return
+    if (isLast ? sink.message(`${text}}`) : sink.part(text, true)) return
     stream.pause()
     onBlocked()
   }
@@ -86,15 +86,15 @@ export function startInvocation(setup: InvocationSetup): Invocation {
       const status = stream.contain(error)
       // Use `cancel`, not `cut`: that would deliver the queued messages, and a watcher would not notice the lost one.
       stream.cancel()
-      outlet.fail(status, streamFailureJson(status, errorForm))
+      sink.fail(status, streamFailureJson(status, errorForm))
     }
   }
   const stream: LocalStream = new LocalStream(invoker, endpoint, clock, options, {
     onMessage: (message) => sendLast(() => route.response.toJson(message)),
     receiveLarge: () => jsonReceiver(route, (json) => sendResult(json, false), sendLast),
     onEnd: (status) => {
-      if (status.code === Code.ok) outlet.end()
-      else outlet.fail(status, streamFailureJson(status, errorForm))
+      if (status.code === Code.ok) sink.end()
+      else sink.fail(status, streamFailureJson(status, errorForm))
     },
   })
   stream.open()

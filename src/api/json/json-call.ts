@@ -57,7 +57,7 @@ export class JsonCall {
   }
 
   get queuedBytes(): number {
-    return this.#setup.outlet.queuedBytes
+    return this.#setup.sink.queuedBytes
   }
 
   /** Whether the call accepts no more requests, so that further input can be dropped. */
@@ -99,9 +99,9 @@ export class JsonCall {
   refuse(status: Status): void {
     this.#dropRequests()
     if (this.#invocation !== undefined) return this.#invocation.cut('shutdown', status)
-    const { invoker, endpoint, options, outlet, errorForm } = this.#setup
+    const { invoker, endpoint, options, sink, errorForm } = this.#setup
     invoker.refused(endpoint, options.origin, status)
-    outlet.fail(status, failureJson(status, errorForm))
+    sink.fail(status, failureJson(status, errorForm))
   }
 
   #invoke(): Invocation {

@@ -30,7 +30,7 @@ export class AccessView {
 
   show({ refused, lost }: PageModel): void {
     if (lost !== undefined) return
-    const isAsked = refused?.obstacle === 'anonymous'
+    const isAsked = refused?.failureKind === 'anonymous'
     const isFresh = this.#isFresh
     this.#isFresh = false
     if (isAsked && isFresh) return
@@ -40,7 +40,7 @@ export class AccessView {
     }
     elementById('sign-in').hidden = !isAsked
     elementById('sign-out').hidden = !this.#gateway.isSignedIn
-    const text = refused === undefined || isAsked ? '' : (REFUSALS[refused.obstacle] ?? refused.text)
+    const text = refused === undefined || isAsked ? '' : (REFUSALS[refused.failureKind] ?? refused.text)
     setText(elementById('refusal'), text)
     elementById('refusal').hidden = text === ''
   }

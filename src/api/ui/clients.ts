@@ -51,7 +51,7 @@ export class ClientsReader {
     try {
       own = await this.#gateway.call('', 'quorate/activity', request)
     } catch (error) {
-      if (error instanceof GatewayRefused && error.obstacle === 'denied') this.#deniedSession = session
+      if (error instanceof GatewayRefused && error.failureKind === 'denied') this.#deniedSession = session
       return undefined
     }
     const asked = others.map(({ id, clientUrls }) =>

@@ -13,11 +13,11 @@ export type GatewayFailureKind =
 
 export class GatewayRefused extends Error {
   override readonly name = 'GatewayRefused'
-  readonly obstacle: GatewayFailureKind
+  readonly failureKind: GatewayFailureKind
 
-  constructor(obstacle: GatewayFailureKind, message: string) {
+  constructor(failureKind: GatewayFailureKind, message: string) {
     super(message)
-    this.obstacle = obstacle
+    this.failureKind = failureKind
   }
 }
 
@@ -104,7 +104,7 @@ function refusalOf(status: number, text: string): GatewayRefused {
 
 /** Explains a failed read to the user. */
 export const problemText = (error: unknown): string =>
-  error instanceof GatewayRefused && error.obstacle === 'denied'
+  error instanceof GatewayRefused && error.failureKind === 'denied'
     ? 'You have no permission to read this.'
     : error instanceof Error
       ? error.message

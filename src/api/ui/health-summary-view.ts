@@ -29,30 +29,30 @@ export class HealthSummaryView {
   #wanted = ''
   #wantedSinceMs = 0
 
-  show(picture: PageModel): void {
-    const problems = problemsOf(picture)
+  show(model: PageModel): void {
+    const problems = problemsOf(model)
     const [worst] = problems
     const level = worst === undefined ? 'well' : worst.isCritical ? 'critical' : 'warning'
-    const isUnhealthy = worst?.isCritical === true || picture.members.some(isDown)
+    const isUnhealthy = worst?.isCritical === true || model.members.some(isDown)
     const title = isUnhealthy ? 'Not healthy' : worst === undefined ? 'Healthy' : 'Needs attention'
     elementById('verdict').dataset['level'] = level
-    document.documentElement.dataset['contact'] = picture.lost === undefined ? 'live' : 'lost'
+    document.documentElement.dataset['contact'] = model.lost === undefined ? 'live' : 'lost'
     setText(elementById('verdict-title'), title)
-    const { eventHistories } = picture
+    const { eventHistories } = model
     this.#clusterId = eventHistories[0]?.clusterId || this.#clusterId
-    setText(elementById('summary'), `${this.#clusterId && `Cluster ${this.#clusterId}: `}${summaryOf(picture)}`)
+    setText(elementById('summary'), `${this.#clusterId && `Cluster ${this.#clusterId}: `}${summaryOf(model)}`)
     const isHeard = eventHistories.some(({ backup }) => backup !== undefined)
     setText(elementById('backup'), isHeard ? `${capitalized(backupLines(eventHistories).join('. '))}.` : '')
     this.#problems.show(problems, (problem) => problem.title)
     elementById('problems').hidden = problems.length === 0
-    const self = picture.members.find(({ isSelf }) => isSelf)
+    const self = model.members.find(({ isSelf }) => isSelf)
     document.title = `${worst?.title ?? title} · ${self === undefined ? 'etcd' : nameOf(self)}`
-    const { lost, heardMs } = picture
+    const { lost, heardMs } = model
     setText(
       elementById('contact'),
       lost === undefined ? `Live, ${clockText(heardMs)}` : `Data from ${clockText(heardMs)}`,
     )
-    this.#announce([title, ...problems.map((problem) => problem.title)].join('. '), picture.atMs)
+    this.#announce([title, ...problems.map((problem) => problem.title)].join('. '), model.atMs)
   }
 
   #announce(text: string, atMs: number): void {
@@ -65,18 +65,18 @@ export class HealthSummaryView {
   }
 }
 
-function summaryOf(picture: PageModel): string {
-  const { members } = picture
+function summaryOf(model: PageModel): string {
+  const { members } = model
   if (members.length === 0) return 'No data from the cluster yet.'
   const present = members.filter((member) => member.status !== undefined || member.isLinked === true).length
   const count = members.some(isDown) || present < members.length ? `${present} of ${members.length}` : `${present}`
-  const leader = leaderOf(picture)
+  const leader = leaderOf(model)
   const leading = members.find(({ id }) => id === leader)
   const led = leading === undefined ? '' : ` ${nameOf(leading)} is the leader.`
   // The causes are in the list of problems.
-  const [witness] = witnessTexts(votersOf(picture))
+  const [witness] = witnessTexts(votersOf(model))
   const pair = witness === undefined ? '' : ` ${capitalized(witness)}.`
-  return `${count} member${members.length === 1 ? '' : 's'} up.${led}${pair}${heldText(picture)}`
+  return `${count} member${members.length === 1 ? '' : 's'} up.${led}${pair}${heldText(model)}`
 }
 
 /** Returns a notice if the cluster waits for an operator to raise its version; otherwise an empty text. */

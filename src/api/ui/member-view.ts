@@ -66,14 +66,14 @@ export class LocalMemberView {
     this.#syncs.restart(recorded.map(({ atMs, syncSeconds }) => ({ atMs, value: syncSeconds })))
   }
 
-  show({ lost, metrics, figures, heardMs, members }: PageModel): void {
+  show({ lost, metrics, rates, heardMs, members }: PageModel): void {
     if (metrics === undefined || lost !== undefined) return
     const self = members.find(({ isSelf }) => isSelf)
     setText(elementById('own-title'), self === undefined || self.name === '' ? 'This member' : self.name)
     showStore(metrics)
     this.#facts.show(factsOf(metrics, heardMs), ({ name }) => name)
-    if (figures === undefined) return
-    const { kinds, requests, logSync } = figures
+    if (rates === undefined) return
+    const { kinds, requests, logSync } = rates
     this.#kinds.show(kinds, ({ kind }) => kind)
     elementById('no-requests').hidden = kinds.length > 0
     elementById('requests').hidden = kinds.length === 0

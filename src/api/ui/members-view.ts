@@ -8,22 +8,22 @@ import { NO_VALUE_TEXT, bytesText, countText, versionText } from './words.js'
 
 interface Shown {
   readonly member: MemberView
-  readonly picture: PageModel
+  readonly model: PageModel
 }
 
 export class MembersView {
   readonly #rows = new DomRows<Shown>(elementById('members'), makeRow)
 
-  show(picture: PageModel): void {
+  show(model: PageModel): void {
     this.#rows.show(
-      picture.members.map((member) => ({ member, picture })),
+      model.members.map((member) => ({ member, model })),
       ({ member }) => member.id,
     )
-    const statuses = picture.members.flatMap(({ status }) => status ?? [])
+    const statuses = model.members.flatMap(({ status }) => status ?? [])
     const term = Math.max(0, ...statuses.map((status) => status.term))
     const committed = Math.max(0, ...statuses.map((status) => status.committed))
     const terms = term === 0 ? '' : `Raft term ${countText(term)}, `
-    const held = picture.eventHistories.find(({ heldVersion }) => heldVersion !== '')?.heldVersion
+    const held = model.eventHistories.find(({ heldVersion }) => heldVersion !== '')?.heldVersion
     const version = held === undefined ? '' : `; the cluster version is held at ${held}`
     setText(
       elementById('raft'),
@@ -41,21 +41,21 @@ function makeRow(): DomRow<Shown> {
   const head = element('th', '', name, ' ', note, address)
   head.setAttribute('scope', 'row')
   const root = element('tr', '', head, role, element('td', '', health), lag, size, version)
-  const show = ({ member, picture }: Shown): void => {
+  const show = ({ member, model }: Shown): void => {
     const { status } = member
     setText(name, nameOf(member))
     setText(address, member.clientUrls.join('\n'))
     note.className = member.isSelf ? 'note' : 'note wide'
     setText(note, member.isSelf ? 'serves this page' : member.name === '' ? '' : member.id)
-    const isLeader = member.id === leaderOf(picture) && !isDown(member)
+    const isLeader = member.id === leaderOf(model) && !isDown(member)
     setText(role, isLeader ? 'leader' : member.isLearner ? 'learner' : 'voter')
-    const word = whyBehind(member, picture) === undefined ? healthOf(member) : 'unhealthy'
+    const word = whyBehind(member, model) === undefined ? healthOf(member) : 'unhealthy'
     health.dataset['kind'] = isLeader && word === 'ok' ? 'leader' : word
     setText(health, word)
-    const entries = unappliedEntryCount(member, picture)
+    const entries = unappliedEntryCount(member, model)
     setText(lag, entries === undefined ? NO_VALUE_TEXT : countText(entries))
     setText(size, status === undefined ? NO_VALUE_TEXT : bytesText(status.storeBytes))
-    const history = picture.eventHistories.find(({ id }) => id === member.id)
+    const history = model.eventHistories.find(({ id }) => id === member.id)
     const program = history !== undefined ? 'quorate' : member.isEtcd ? 'etcd' : undefined
     setText(version, versionText({ program, build: history?.build, version: status?.version }) || NO_VALUE_TEXT)
   }

@@ -35,7 +35,7 @@ export class Navigation {
 
   show({ refused, lost, session: asked }: PageModel): void {
     // A slow or stopped member leaves the views as they are, unless the user has signed out.
-    if ((lost !== undefined || refused?.obstacle === 'lost') && this.#session === this.#gateway.session) return
+    if ((lost !== undefined || refused?.failureKind === 'lost') && this.#session === this.#gateway.session) return
     const session = asked === this.#gateway.session && (lost ?? refused) === undefined ? asked : undefined
     if (session === this.#session) return
     this.#session = session

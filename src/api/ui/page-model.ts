@@ -30,7 +30,7 @@ import { type SpaceUsageTree, readSpace } from './usage.js'
 const SPACE_EVERY_MS = 20_000
 
 interface Trouble {
-  readonly obstacle: GatewayFailureKind
+  readonly failureKind: GatewayFailureKind
   readonly text: string
 }
 
@@ -51,7 +51,7 @@ export interface PageModel {
   /** Metrics of this member; undefined before its first response. */
   readonly metrics: MetricsText | undefined
   /** Rates and latencies of this member; undefined before its second response. */
-  readonly figures: RatesAndLatencies | undefined
+  readonly rates: RatesAndLatencies | undefined
   /** The login session (`GatewayClient.session`) in which this refresh began. */
   readonly session: number
   /** Load by client; undefined for a user without root. */
@@ -62,8 +62,8 @@ export interface PageModel {
 
 export class PageModelLoader {
   readonly #gateway: GatewayClient
-  readonly #readings = new MetricsWindow()
-  #figures: RatesAndLatencies | undefined
+  readonly #metricsWindow = new MetricsWindow()
+  #rates: RatesAndLatencies | undefined
   /** The member list that the gateway returned last. */
   #listed: readonly MemberListRow[] = []
   /**
@@ -94,7 +94,7 @@ export class PageModelLoader {
       this.#isRefused ? undefined : this.#clients.read(others),
     ])
     this.#isRefused = refused !== undefined
-    const newest = this.#readings.newest
+    const newest = this.#metricsWindow.newest
     const metrics = newest?.metrics
     const self = metrics === undefined ? '' : localIdFromMetrics(metrics)
     const listed = this.#listed.length > 0 || metrics === undefined ? this.#listed : membersOfMetrics(metrics)
@@ -125,7 +125,7 @@ export class PageModelLoader {
       mark,
       eventHistories,
       metrics,
-      figures: this.#figures,
+      rates: this.#rates,
       session,
       loads: session === this.#gateway.session ? loads : undefined,
       space: this.#spaceFor(refused === undefined && isShortOfSpace(metrics)),
@@ -149,7 +149,7 @@ export class PageModelLoader {
 
   async #readMetrics(): Promise<void> {
     const metrics = new MetricsText(await fetchText('metrics'))
-    this.#figures = this.#readings.add({ atMs: Date.now(), metrics })
+    this.#rates = this.#metricsWindow.add({ atMs: Date.now(), metrics })
   }
 
   async #readList(): Promise<void> {
@@ -158,13 +158,13 @@ export class PageModelLoader {
 
   /** Returns the other members, except those that run etcd: they report neither an event history nor their clients. */
   #otherQuorateMembers(): readonly MemberListRow[] {
-    const metrics = this.#readings.newest?.metrics
+    const metrics = this.#metricsWindow.newest?.metrics
     const self = metrics === undefined ? '' : localIdFromMetrics(metrics)
     return this.#listed.filter(({ id }) => id !== self && !(metrics && peerStateFromMetrics(metrics, id).isEtcd))
   }
 
   async #askAll(members: readonly MemberListRow[]): Promise<Map<string, ReportedMemberStatus | undefined>> {
-    const metrics = this.#readings.newest?.metrics
+    const metrics = this.#metricsWindow.newest?.metrics
     const self = metrics === undefined ? '' : localIdFromMetrics(metrics)
     const ask = async ({ id, clientUrls }: MemberListRow) =>
       [id, await askStatus(this.#gateway, id === self ? [''] : clientUrls, id)] as const
@@ -177,7 +177,7 @@ const troubleOf = async (work: Promise<void>): Promise<Trouble | undefined> => {
     await work
     return undefined
   } catch (error) {
-    if (error instanceof GatewayRefused) return { obstacle: error.obstacle, text: error.message }
+    if (error instanceof GatewayRefused) return { failureKind: error.failureKind, text: error.message }
     throw error
   }
 }

@@ -17,15 +17,15 @@ const INTERVAL_MS = 2000
 const SILENCE_MS = 10_000
 
 const gateway = new GatewayClient()
-const observer = new PageModelLoader(gateway)
+const loader = new PageModelLoader(gateway)
 let wake = (): void => undefined
-const own = new LocalMemberView()
+const localView = new LocalMemberView()
 const views = [
   new HealthSummaryView(),
   new AccessView(gateway, () => wake()),
   new MembersView(),
   new EventHistoryView(),
-  own,
+  localView,
   new ClientsView(),
   new Navigation(gateway),
 ]
@@ -42,13 +42,13 @@ window.addEventListener('online', () => wake())
 
 for (;;) {
   const startedMs = performance.now()
-  const picture = await observer.observe()
-  if (picture.lost === undefined) {
+  const model = await loader.observe()
+  if (model.lost === undefined) {
     // The fetch may fail: a member of an earlier release does not serve history.json.
-    if (picture.heardMs - heardMs > SILENCE_MS) own.remember(await fetchHistory().catch(() => []))
-    heardMs = picture.heardMs
+    if (model.heardMs - heardMs > SILENCE_MS) localView.remember(await fetchHistory().catch(() => []))
+    heardMs = model.heardMs
   }
-  for (const view of views) view.show(picture)
+  for (const view of views) view.show(model)
   elementById('main').hidden = false
   await pause(Math.max(0, startedMs + INTERVAL_MS - performance.now()))
   while (document.hidden) await pause(undefined)

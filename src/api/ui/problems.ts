@@ -48,12 +48,12 @@ export function leaderOf({ members }: PageModel): string | undefined {
  * Returns the number of entries that a member has not applied yet; undefined when unknown. Entries committed within the
  * last second do not count.
  */
-export function unappliedEntryCount(member: MemberView, { members, figures }: PageModel): number | undefined {
+export function unappliedEntryCount(member: MemberView, { members, rates }: PageModel): number | undefined {
   const reached = member.status?.applied ?? member.matched
   if (reached === undefined) return undefined
   const committed = Math.max(...members.map(({ status }) => status?.committed ?? 0))
   const behind = committed - reached
-  return behind <= Math.max(10, figures?.commitsPerSecond ?? 0) ? 0 : behind
+  return behind <= Math.max(10, rates?.commitsPerSecond ?? 0) ? 0 : behind
 }
 
 /** Returns why a running member has not caught up; undefined if it has, or if its progress is unknown. */
@@ -76,18 +76,18 @@ export const votersOf = ({ members, eventHistories }: PageModel) =>
  * Returns the number of further voters that the cluster can lose; negative without a quorum that stores writes.
  * Undefined if that depends on a voter whose report on the witness the browser does not get.
  */
-function spareOf(picture: PageModel): number | undefined {
-  const voters = votersOf(picture)
-  const working = voters.filter((voter) => !isDown(voter) && whyBehind(voter, picture) === undefined)
+function spareOf(model: PageModel): number | undefined {
+  const voters = votersOf(model)
+  const working = voters.filter((voter) => !isDown(voter) && whyBehind(voter, model) === undefined)
   if (!isPairWithWitness(voters)) return working.length - Math.floor(voters.length / 2) - 1
   if (working.some(({ witness }) => witness === undefined)) return undefined
   return working.length - (working.every(outlastsPartner) ? 1 : 2)
 }
 
-export function problemsOf(picture: PageModel): readonly Problem[] {
-  const all = [...contact(picture), ...leadership(picture), ...alarms(picture), ...absent(picture), ...lagging(picture)]
-  all.push(...listed(picture))
-  if (picture.lost === undefined) all.push(...links(picture), ...pace(picture))
+export function problemsOf(model: PageModel): readonly Problem[] {
+  const all = [...contact(model), ...leadership(model), ...alarms(model), ...absent(model), ...lagging(model)]
+  all.push(...listed(model))
+  if (model.lost === undefined) all.push(...links(model), ...pace(model))
   return [...all.filter(({ isCritical }) => isCritical), ...all.filter(({ isCritical }) => !isCritical)]
 }
 
@@ -118,15 +118,15 @@ function contact({ lost, members, self }: PageModel): Problem[] {
 }
 
 /** Reports whether a leader is known to this member or to any that responds. */
-function hasLeader(picture: PageModel): boolean {
-  const { metrics, lost, members } = picture
+function hasLeader(model: PageModel): boolean {
+  const { metrics, lost, members } = model
   if (lost === undefined) return metrics?.total('etcd_server_has_leader') === 1
-  return leaderOf(picture) !== undefined || !members.some(({ status }) => status !== undefined)
+  return leaderOf(model) !== undefined || !members.some(({ status }) => status !== undefined)
 }
 
-function leadership(picture: PageModel): Problem[] {
-  if (hasLeader(picture)) return []
-  const down = picture.members.filter(isDown)
+function leadership(model: PageModel): Problem[] {
+  if (hasLeader(model)) return []
+  const down = model.members.filter(isDown)
   const advice =
     down.length === 0
       ? 'Writes and linearizable reads wait. An election takes a few seconds; if it takes longer, check the links between the members and their disks.'
@@ -173,11 +173,11 @@ function listed({ eventHistories, metrics, space }: PageModel): Problem[] {
     })
 }
 
-function absent(picture: PageModel): Problem[] {
-  const { members, lost } = picture
+function absent(model: PageModel): Problem[] {
+  const { members, lost } = model
   const down = members.filter(isDown)
   if (down.length === 0 || lost !== undefined) return []
-  const spare = spareOf(picture)
+  const spare = spareOf(model)
   const title = `${listText(down.map(nameOf))} ${down.length === 1 ? 'is' : 'are'} down`
   const start = `Start ${down.length === 1 ? 'it' : 'them'} again`
   if (spare !== undefined && spare < 0)
@@ -186,7 +186,7 @@ function absent(picture: PageModel): Problem[] {
     ]
   // Without a leader it is unknown whether writes continue.
   const left =
-    !hasLeader(picture) || spare === undefined
+    !hasLeader(model) || spare === undefined
       ? ''
       : spare === 0
         ? ' Losing one more voting member stops all writes.'
@@ -194,10 +194,10 @@ function absent(picture: PageModel): Problem[] {
   return [warning(title, `${start}, or replace ${down.length === 1 ? 'it' : 'them'}.${left}`, MANUAL.replace)]
 }
 
-function lagging(picture: PageModel): Problem[] {
-  const spare = spareOf(picture)
-  return picture.members.flatMap((member) => {
-    const why = whyBehind(member, picture)
+function lagging(model: PageModel): Problem[] {
+  const spare = spareOf(model)
+  return model.members.flatMap((member) => {
+    const why = whyBehind(member, model)
     if (why === undefined) return []
     const name = nameOf(member)
     const title = member.status?.stall === undefined ? `${name} is behind` : `The disk of ${name} has stalled`
@@ -223,11 +223,11 @@ function links({ eventHistories, members }: PageModel): Problem[] {
     })
 }
 
-function pace(picture: PageModel): Problem[] {
-  const { figures } = picture
+function pace(model: PageModel): Problem[] {
+  const { rates } = model
   const found: Problem[] = []
-  if (figures === undefined) return found
-  const { logSync, failedShare, leaderChanges } = figures
+  if (rates === undefined) return found
+  const { logSync, failedShare, leaderChanges } = rates
   if ((logSync.p99?.seconds ?? 0) > SLOW_SYNC_SECONDS)
     found.push(
       warning(
@@ -244,7 +244,7 @@ function pace(picture: PageModel): Problem[] {
         MANUAL.troubleshooting,
       ),
     )
-  if (leaderChanges > 0 && hasLeader(picture))
+  if (leaderChanges > 0 && hasLeader(model))
     found.push(warning('The leader has just changed', 'Writes paused during the election.', MANUAL.troubleshooting))
   return found
 }

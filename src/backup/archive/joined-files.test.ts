@@ -82,14 +82,14 @@ class FlakyBucket {
 async function writeAndRead(random: SeededRandom): Promise<void> {
   const failurePercent = random.pick([0, 10, 40])
   const bucket = new FlakyBucket(random, failurePercent)
-  const sweeper = new LogPartRemover(bucket as unknown as S3Bucket, (error) => assert.equal(error, FAILURE))
-  const log = new BucketLog(bucket as unknown as S3Bucket, NAME, sweeper)
+  const partRemover = new LogPartRemover(bucket as unknown as S3Bucket, (error) => assert.equal(error, FAILURE))
+  const log = new BucketLog(bucket as unknown as S3Bucket, NAME, partRemover)
   // The 65th part replaces those before it.
   const content = random.bytes(random.pick([10, 10, 170, 300]))
   const announcesEnd = random.chance(50)
   let [durable, end, listed] = [0, 0, 0]
   const look = async (): Promise<void> => {
-    await sweeper.idle()
+    await partRemover.idle()
     for (const request of bucket.late.splice(random.below(3), 2)) await request()
     await bucket.expect(content, listed)
     listed = await bucket.listedBytes()

@@ -64,7 +64,7 @@ export interface LogScan {
   /** First and last pair of time and revision. The others, up to one per event, are left to `readRevisionTimes`. */
   readonly firstMark: RevisionAtTime | undefined
   readonly lastMark: RevisionAtTime | undefined
-  readonly stretches: readonly CoveredPeriod[]
+  readonly periods: readonly CoveredPeriod[]
   readonly listings: readonly LeaseListing[]
   readonly corruptions: readonly CorruptBytes[]
   readonly events: number
@@ -132,7 +132,7 @@ class LogScanner implements LogScan {
   ending: LogEnding | undefined
   firstMark: RevisionAtTime | undefined
   lastMark: RevisionAtTime | undefined
-  readonly stretches: CoveredPeriod[] = []
+  readonly periods: CoveredPeriod[] = []
   readonly listings: LeaseListing[] = []
   readonly corruptions: CorruptBytes[] = []
   events = 0
@@ -248,8 +248,8 @@ class LogScanner implements LogScan {
   }
 
   #follow(mark: RevisionAtTime): void {
-    const stretch = this.stretches.at(-1)
-    if (stretch !== undefined && mark.timeMs - stretch.last.timeMs <= RECORD_INTERVAL_MAX_MS) stretch.last = mark
-    else this.stretches.push({ first: mark, last: mark })
+    const period = this.periods.at(-1)
+    if (period !== undefined && mark.timeMs - period.last.timeMs <= RECORD_INTERVAL_MAX_MS) period.last = mark
+    else this.periods.push({ first: mark, last: mark })
   }
 }

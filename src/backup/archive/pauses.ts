@@ -19,15 +19,15 @@ export interface ArchiverPause {
  * archiver, and assumes that the logs between them have no pause.
  */
 export const listPauses = async (archive: Archive, timeline: Timeline): Promise<ArchiverPause[]> => {
-  const stretches: CoveredPeriod[] = []
+  const periods: CoveredPeriod[] = []
   for (const logs of logsByWriter(timeline.logs)) {
     for (const [i, log] of logs.entries()) {
       const next = logs[i + 1]
       const read = i === 0 || next === undefined ? await stretchesOf(archive, log) : undefined
-      for (const stretch of read ?? [{ first: markOf(log), last: markOf(next ?? log) }]) stretches.push(stretch)
+      for (const period of read ?? [{ first: markOf(log), last: markOf(next ?? log) }]) periods.push(period)
     }
   }
-  return join(timeline, stretches).pauses
+  return join(timeline, periods).pauses
 }
 
 /**
@@ -76,10 +76,10 @@ export const warnIfInexact = async (
 }
 
 /** Merges the periods that the archivers covered, and returns the pauses between them since the first snapshot. */
-const join = ({ fulls }: Timeline, stretches: CoveredPeriod[]): { pauses: ArchiverPause[]; endMs: number } => {
+const join = ({ fulls }: Timeline, periods: CoveredPeriod[]): { pauses: ArchiverPause[]; endMs: number } => {
   const pauses: ArchiverPause[] = []
   let { timeMs, revision } = fulls[0]!
-  for (const { first, last } of stretches.sort((a, b) => a.first.timeMs - b.first.timeMs)) {
+  for (const { first, last } of periods.sort((a, b) => a.first.timeMs - b.first.timeMs)) {
     if (first.timeMs - timeMs > RECORD_INTERVAL_MAX_MS && first.revision > revision) {
       pauses.push({ fromMs: timeMs, toMs: first.timeMs })
     }
@@ -94,7 +94,7 @@ const markOf = ({ timeMs, after }: ArchiveLog): RevisionAtTime => ({ timeMs, rev
 /** Returns the periods that a log covers. A missing encryption key gives undefined, as other logs may be readable. */
 const stretchesOf = async (archive: Archive, log: ArchiveLog): Promise<readonly CoveredPeriod[] | undefined> => {
   try {
-    return (await archive.scan(log)).stretches
+    return (await archive.scan(log)).periods
   } catch (error) {
     if (error instanceof KeyRefused) return undefined
     throw error

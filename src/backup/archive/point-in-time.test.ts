@@ -51,9 +51,9 @@ t.test('logs of several archivers complement each other, and revisions in none a
   files.log(A, TWO, 21, 23)
   const archive = await Archive.open(files)
   const [timeline] = archive.timelines
-  const pieces = await findCoveringLogs(archive, timeline!, timeline!.fulls[0]!, 19)
+  const logRanges = await findCoveringLogs(archive, timeline!, timeline!.fulls[0]!, 19)
   t.same(
-    pieces.map(({ after, to, log }) => `${after}-${to} ${log.writer.slice(-1)}`),
+    logRanges.map(({ after, to, log }) => `${after}-${to} ${log.writer.slice(-1)}`),
     ['10-13 1', '13-17 2', '17-19 1'],
   )
   await rejects(t, findCoveringLogs(archive, timeline!, timeline!.fulls[0]!, 23), {

@@ -99,8 +99,8 @@ export const findCoveringLogs = async (
       runs.push({ log, run: earlier.length === 0 ? run : joined, earlier })
     }
   }
-  const pieces: LogRevisionRange[] = []
-  for (let at = after; at < to; at = pieces.at(-1)!.to) {
+  const logRanges: LogRevisionRange[] = []
+  for (let at = after; at < to; at = logRanges.at(-1)!.to) {
     let best: (typeof runs)[number] | undefined
     for (const found of runs) {
       const { run } = found
@@ -111,9 +111,9 @@ export const findCoveringLogs = async (
       throw new NotInArchive(log ? brokenSplit(archive, timeline, log, at) : await missing(archive, logs, runs, at, to))
     }
     const earlier = at === best.log.after ? best.earlier : []
-    pieces.push({ ...best, earlier, after: at, to: Math.min(to, best.run.to) })
+    logRanges.push({ ...best, earlier, after: at, to: Math.min(to, best.run.to) })
   }
-  return pieces
+  return logRanges
 }
 
 /** Logs that hold the changes after the snapshot up to `to`, going by their names. */

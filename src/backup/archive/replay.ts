@@ -98,8 +98,8 @@ const replay = async (
   next: FullSnapshotFile,
 ): Promise<Outcome> => {
   const { revision } = next
-  const pieces = await findCoveringLogs(options.archive, timeline, base, revision)
-  const logs = pieces.map(({ log }) => log)
+  const logRanges = await findCoveringLogs(options.archive, timeline, base, revision)
+  const logs = logRanges.map(({ log }) => log)
   const source = options.sourceFor([base, next], logs)
   const live: MergedStateOptions = {
     revision,
@@ -108,7 +108,7 @@ const replay = async (
     historyBytesMax: 0,
     bumpRevision: 0,
   }
-  const restored = await openMergedState(source, base, pieces, live)
+  const restored = await openMergedState(source, base, logRanges, live)
   try {
     const saved = await openMergedState(source, next, [], live)
     try {

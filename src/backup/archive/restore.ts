@@ -48,11 +48,11 @@ export const openPointInTime = async (options: OpenPointInTimeOptions): Promise<
   const wanted = { revision, leases, ttlOf, historyBytesMax, bumpRevision }
   const best = target.kind === 'time' ? await baseAt(archive, point, target.timeMs) : point.bases[0]!
   for (const [i, base] of [best, ...point.bases.filter((full) => full !== best)].entries()) {
-    const pieces = await findCoveringLogs(archive, point.timeline, base, revision)
-    const logs = pieces.map(({ log }) => log)
+    const logRanges = await findCoveringLogs(archive, point.timeline, base, revision)
+    const logs = logRanges.map(({ log }) => log)
     const source = options.sourceFor?.([base], logs) ?? archive.store
     try {
-      return { ...point, base, ...(await openMergedState(source, base, pieces, wanted)) }
+      return { ...point, base, ...(await openMergedState(source, base, logRanges, wanted)) }
     } catch (error) {
       if (!(error instanceof BboltCorrupt) || i === point.bases.length - 1) throw error
       onCorruption(error)
@@ -108,13 +108,13 @@ export type MergedStateOptions = Omit<MergeSource, 'database' | 'changes'>
 export const openMergedState = async (
   store: ArchiveSource,
   base: FullSnapshotFile,
-  pieces: readonly LogRevisionRange[],
+  logRanges: readonly LogRevisionRange[],
   options: MergedStateOptions,
 ): Promise<Pick<OpenPointInTime, 'state' | 'close'>> => {
   const file = await store.open(base.name)
   try {
     const database = await openFullSnapshot(base, file)
-    const state = await mergeState({ ...options, database, changes: () => changesOf(store, pieces) })
+    const state = await mergeState({ ...options, database, changes: () => changesOf(store, logRanges) })
     return { state, close: () => file.close() }
   } catch (error) {
     await file.close()
@@ -138,11 +138,11 @@ export const openFullSnapshot = async (full: FullSnapshotFile, file: ArchiveRead
 
 async function* changesOf(
   store: ArchiveSource,
-  pieces: readonly LogRevisionRange[],
+  logRanges: readonly LogRevisionRange[],
 ): AsyncGenerator<readonly KeyChange[], void, undefined> {
-  const files = pieces.map((piece) => ({ ...piece.log, piece }))
+  const files = logRanges.map((logRange) => ({ ...logRange.log, logRange }))
   for await (const { file, reader } of openAhead(store, files)) {
-    const { run, after, to, earlier } = file.piece
+    const { run, after, to, earlier } = file.logRange
     yield* readRevisionRun(reader, run, after, to, openAhead(store, earlier))
   }
 }

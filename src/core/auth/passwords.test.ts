@@ -69,19 +69,19 @@ t.test('an unknown user takes as much work as a wrong password, at any current c
 })
 
 /** Two threads, on which a hash takes 100 ms. */
-function slowHasher(room = new WaitingCallMemory()) {
+function slowHasher(waitingMemory = new WaitingCallMemory()) {
   const clock = new HandClock()
   const hashed: string[] = []
   const verify = (password: string) => (hashed.push(password), sleep(clock, 100).then(() => true))
-  const hasher = new BcryptHasher(4, async () => ({ hash: bcrypt.hash, verify, threadsFor: () => 2 }), room)
+  const hasher = new BcryptHasher(4, async () => ({ hash: bcrypt.hash, verify, threadsFor: () => 2 }), waitingMemory)
   const logIn = (password: string, gaveUp?: AbortSignal) => hasher.matches(password, bytes(GO_HASHES[0][1]), gaveUp)
   return { clock, hashed, logIn }
 }
 
 t.test('logins wait while there is memory, and those that give up free it at once', async (t) => {
   let hasRoom = true
-  const room = new WaitingCallMemory(() => hasRoom)
-  const { clock, hashed, logIn } = slowHasher(room)
+  const waitingMemory = new WaitingCallMemory(() => hasRoom)
+  const { clock, hashed, logIn } = slowHasher(waitingMemory)
   const callers = Array.from({ length: 3000 }, () => new AbortController())
   const all = callers.map(({ signal }, i) => logIn(String(i), signal))
   await clock.advance(1)
@@ -89,10 +89,10 @@ t.test('logins wait while there is memory, and those that give up free it at onc
   t.equal(await refusalOf(logIn('refused')), errors.tooManyRequests)
   for (const caller of callers.slice(1, -1)) caller.abort()
   await Promise.all(all.slice(2, -1))
-  t.ok(room.hasRoom())
+  t.ok(waitingMemory.hasRoom())
   await clock.advance(200)
   t.same([await all[0], await all[1], await all[2999]], [true, false, true])
-  t.same([hashed, room.heldBytes], [['0', '1', '2999'], 0])
+  t.same([hashed, waitingMemory.heldBytes], [['0', '1', '2999'], 0])
 })
 
 t.test('the oldest login goes first, and the newest once a hash was wasted', async (t) => {

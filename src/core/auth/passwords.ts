@@ -31,7 +31,7 @@ export class BcryptHasher implements PasswordHasher {
   readonly #load: () => Promise<Bcrypt>
   #bcrypt: Promise<Bcrypt> | undefined
   #running = 0
-  readonly #room: WaitingCallMemory
+  readonly #waitingMemory: WaitingCallMemory
   /** Callbacks that start the queued hashes, oldest first. */
   readonly #waiting: (() => void)[] = []
   readonly #order = new QueueOrder()
@@ -42,9 +42,9 @@ export class BcryptHasher implements PasswordHasher {
   constructor(
     cost: number,
     load: () => Promise<Bcrypt> = () => import('@node-rs/bcrypt'),
-    room = new WaitingCallMemory(),
+    waitingMemory = new WaitingCallMemory(),
   ) {
-    this.#room = room
+    this.#waitingMemory = waitingMemory
     this.#load = load
     this.#cost = cost
     this.#usualCost = cost
@@ -77,11 +77,11 @@ export class BcryptHasher implements PasswordHasher {
   ): Promise<T | undefined> {
     const bcrypt = await (this.#bcrypt ??= this.#load())
     if (gaveUp?.aborted === true) return undefined
-    if (!this.#room.hasRoom()) throw new PasswordRefused(errors.tooManyRequests)
+    if (!this.#waitingMemory.hasRoom()) throw new PasswordRefused(errors.tooManyRequests)
     const sizeBytes = WAITING_CALL_BYTES + 2 * password.length
-    this.#room.enter(sizeBytes)
+    this.#waitingMemory.enter(sizeBytes)
     const hasTurn = await this.#turn(bcrypt, gaveUp)
-    this.#room.leave(sizeBytes)
+    this.#waitingMemory.leave(sizeBytes)
     if (!hasTurn) return undefined
     try {
       return await work(bcrypt)

@@ -77,11 +77,11 @@ export class Permissions {
   checkNeed(caller: Caller, request: object): Status | undefined {
     if (!this.#authStore.enabled || caller.kind === 'member') return undefined
     if (caller.kind === 'unknown') return errors.invalidAuthToken
-    const need = authRequirementOf(request)
-    if (need === 'nothing') return undefined
-    if (need === 'user') return caller.kind === 'user' ? undefined : errors.userNameEmpty
+    const requirement = authRequirementOf(request)
+    if (requirement === 'nothing') return undefined
+    if (requirement === 'user') return caller.kind === 'user' ? undefined : errors.userNameEmpty
     const refusal = this.#checkRoot(nameOf(caller))
-    return refusal !== undefined && need === 'own' && this.#isOwn(nameOf(caller), request) ? undefined : refusal
+    return refusal !== undefined && requirement === 'own' && this.#isOwn(nameOf(caller), request) ? undefined : refusal
   }
 
   /** Checks whether the caller may access the keys of the request. Never pauses. */

@@ -7,28 +7,28 @@ t.test('returns alarms by time, then by order, after any mix of sets and deletes
   const random = seededRandom(seed)
   for (let round = 0; round < 30; round++) {
     const heap = new DeadlineHeap<number>()
-    const alarms = Array.from({ length: 60 }, (_, i) => new HeapDeadline(i, i))
+    const deadlines = Array.from({ length: 60 }, (_, i) => new HeapDeadline(i, i))
     if (round % 3 === 0) {
       // Cleared alarms keep their slots, and must not be taken for the ones that are there now.
-      alarms.forEach((alarm, i) => heap.set(alarm, i >> 1))
+      deadlines.forEach((deadline, i) => heap.set(deadline, i >> 1))
       heap.clear()
     }
     const held = new Set<HeapDeadline<number>>()
     for (let i = 0; i < 400; i++) {
-      const alarm = alarms[random.below(alarms.length)]!
+      const deadline = deadlines[random.below(deadlines.length)]!
       if (random.below(4) === 0) {
-        heap.delete(alarm)
-        held.delete(alarm)
+        heap.delete(deadline)
+        held.delete(deadline)
       } else {
-        heap.set(alarm, random.below(40))
-        held.add(alarm)
+        heap.set(deadline, random.below(40))
+        held.add(deadline)
       }
     }
     const want = [...held].sort((a, b) => a.timeMs - b.timeMs || a.order - b.order).map(({ owner }) => owner)
     const got: number[] = []
-    for (let alarm = heap.peek(); alarm !== undefined; alarm = heap.peek()) {
-      got.push(alarm.owner)
-      heap.delete(alarm)
+    for (let deadline = heap.peek(); deadline !== undefined; deadline = heap.peek()) {
+      got.push(deadline.owner)
+      heap.delete(deadline)
     }
     t.same(got, want, `seed ${seed}, round ${round}`)
     t.equal(heap.size, 0)
@@ -37,11 +37,11 @@ t.test('returns alarms by time, then by order, after any mix of sets and deletes
 
 t.test('clear removes every alarm', async (t) => {
   const heap = new DeadlineHeap<string>()
-  const alarm = new HeapDeadline('a', 0)
-  heap.set(alarm, 5)
+  const deadline = new HeapDeadline('a', 0)
+  heap.set(deadline, 5)
   heap.clear()
-  heap.delete(alarm)
+  heap.delete(deadline)
   t.equal(heap.peek(), undefined)
-  heap.set(alarm, 6)
+  heap.set(deadline, 6)
   t.equal(heap.peek()?.timeMs, 6)
 })

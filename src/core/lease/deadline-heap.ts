@@ -15,70 +15,70 @@ export class HeapDeadline<T> {
 }
 
 export class DeadlineHeap<T> {
-  #alarms: HeapDeadline<T>[] = []
+  #deadlines: HeapDeadline<T>[] = []
 
   get size(): number {
-    return this.#alarms.length
+    return this.#deadlines.length
   }
 
   peek(): HeapDeadline<T> | undefined {
-    return this.#alarms[0]
+    return this.#deadlines[0]
   }
 
   /** Removes and returns the earliest alarm. */
   shift(): HeapDeadline<T> | undefined {
-    const first = this.#alarms[0]
+    const first = this.#deadlines[0]
     if (first !== undefined) this.delete(first)
     return first
   }
 
   /** Sets the time of an alarm, and adds the alarm if it is missing. */
-  set(alarm: HeapDeadline<T>, timeMs: number): void {
-    alarm.timeMs = timeMs
-    if (!this.#has(alarm)) {
-      alarm.slot = this.#alarms.length
-      this.#alarms.push(alarm)
+  set(deadline: HeapDeadline<T>, timeMs: number): void {
+    deadline.timeMs = timeMs
+    if (!this.#has(deadline)) {
+      deadline.slot = this.#deadlines.length
+      this.#deadlines.push(deadline)
     }
-    this.#rise(alarm)
-    this.#sink(alarm)
+    this.#rise(deadline)
+    this.#sink(deadline)
   }
 
   /** Removes an alarm; does nothing if it is missing. */
-  delete(alarm: HeapDeadline<T>): void {
-    const { slot } = alarm
-    if (!this.#has(alarm)) return
-    const last = this.#alarms.pop()!
-    alarm.slot = -1
-    if (last === alarm) return
+  delete(deadline: HeapDeadline<T>): void {
+    const { slot } = deadline
+    if (!this.#has(deadline)) return
+    const last = this.#deadlines.pop()!
+    deadline.slot = -1
+    if (last === deadline) return
     this.#put(last, slot)
     this.#rise(last)
     this.#sink(last)
   }
 
   clear(): void {
-    this.#alarms = []
+    this.#deadlines = []
   }
 
-  #has(alarm: HeapDeadline<T>): boolean {
-    return alarm.slot >= 0 && this.#alarms[alarm.slot] === alarm
+  #has(deadline: HeapDeadline<T>): boolean {
+    return deadline.slot >= 0 && this.#deadlines[deadline.slot] === deadline
   }
 
-  #rise(alarm: HeapDeadline<T>): void {
+  #rise(deadline: HeapDeadline<T>): void {
     for (;;) {
-      const parent = this.#alarms[(alarm.slot - 1) >> 1]
-      if (alarm.slot === 0 || parent === undefined || !before(alarm, parent)) return
-      this.#swap(alarm, parent)
+      const parent = this.#deadlines[(deadline.slot - 1) >> 1]
+      if (deadline.slot === 0 || parent === undefined || !before(deadline, parent)) return
+      this.#swap(deadline, parent)
     }
   }
 
-  #sink(alarm: HeapDeadline<T>): void {
+  #sink(deadline: HeapDeadline<T>): void {
     for (;;) {
-      const left = this.#alarms[2 * alarm.slot + 1]
-      const right = this.#alarms[2 * alarm.slot + 2]
+      const left = this.#deadlines[2 * deadline.slot + 1]
+      const right = this.#deadlines[2 * deadline.slot + 2]
       if (left === undefined) return
       const child = right !== undefined && before(right, left) ? right : left
-      if (!before(child, alarm)) return
-      this.#swap(child, alarm)
+      if (!before(child, deadline)) return
+      this.#swap(child, deadline)
     }
   }
 
@@ -88,9 +88,9 @@ export class DeadlineHeap<T> {
     this.#put(b, slot)
   }
 
-  #put(alarm: HeapDeadline<T>, slot: number): void {
-    this.#alarms[slot] = alarm
-    alarm.slot = slot
+  #put(deadline: HeapDeadline<T>, slot: number): void {
+    this.#deadlines[slot] = deadline
+    deadline.slot = slot
   }
 }
 

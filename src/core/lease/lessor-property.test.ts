@@ -95,7 +95,7 @@ class Run {
     else if (lease.deadline <= this.nowMs) {
       this.check(kind === 'expired-pending', 'an expired lease stays so')
       const wait: { id: LeaseId; ended: string | undefined } = { id, ended: undefined }
-      this.lessor.onSettled(id, (cause) => (wait.ended = cause))
+      this.lessor.onSettled(id, (result) => (wait.ended = result))
       this.waiting.push(wait)
     } else if (lease.remaining > 0 || lease.isCheckpointing === true) {
       this.check(kind === 'checkpoint-first', 'a remainder is taken back first')

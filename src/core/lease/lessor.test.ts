@@ -168,9 +168,9 @@ t.test('a lease past its deadline cannot be renewed; callers can wait for the re
   lessor.grant(id(1), 10, 0, rows)
   t.same(lessor.renew(id(1), 10_000), { kind: 'expired-pending' }, 'at the deadline')
   const seen: string[] = []
-  lessor.onSettled(id(1), (cause) => seen.push(`first ${cause}`))
-  const stop = lessor.onSettled(id(1), (cause) => seen.push(`second ${cause}`))
-  lessor.onSettled(id(1), (cause) => seen.push(`third ${cause} ${lessor.has(id(1))}`))
+  lessor.onSettled(id(1), (result) => seen.push(`first ${result}`))
+  const stop = lessor.onSettled(id(1), (result) => seen.push(`second ${result}`))
+  lessor.onSettled(id(1), (result) => seen.push(`third ${result} ${lessor.has(id(1))}`))
   stop?.()
   t.same(lessor.renew(id(1), 10_001), { kind: 'expired-pending' }, 'waiting revives nothing')
   revoke(lessor, id(1), rows)
@@ -187,7 +187,7 @@ t.test('a demotion ends the wait for a revocation', async (t) => {
   const { lessor, rows } = primary()
   lessor.grant(id(1), 10, 0, rows)
   const seen: string[] = []
-  lessor.onSettled(id(1), (cause) => seen.push(cause))
+  lessor.onSettled(id(1), (result) => seen.push(result))
   lessor.demote()
   lessor.demote()
   t.same(seen, ['demoted'])
@@ -406,7 +406,7 @@ t.test('reset removes everything and ends all waits', async (t) => {
   lessor.grant(id(1), 10, 0, rows)
   lessor.attach(id(1), key('a'))
   const seen: string[] = []
-  lessor.onSettled(id(1), (cause) => seen.push(cause))
+  lessor.onSettled(id(1), (result) => seen.push(result))
   lessor.reset()
   t.same(seen, ['demoted'])
   t.same([lessor.size, lessor.primary, lessor.leaseOf(key('a'))], [0, false, 0n])

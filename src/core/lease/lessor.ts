@@ -98,7 +98,7 @@ export class Lessor {
   readonly #revoked: Counter
   readonly #expired: Counter
   readonly #ttls: Histogram
-  readonly #listings = new MapKeyCopier()
+  readonly #keyCopier = new MapKeyCopier()
   readonly #listeners = new Map<LeaseId, Set<RevocationListener>>()
   #primary = false
   /** Counts promotions and demotions. */
@@ -176,7 +176,7 @@ export class Lessor {
     const lease = this.#leases.get(id)
     invariant(lease?.keys.size === 0, 'a lease is revoked after its keys')
     this.#leases.delete(id)
-    this.#listings.onDeleted(this.#leases, id, lease.expiry.order)
+    this.#keyCopier.onDeleted(this.#leases, id, lease.expiry.order)
     this.#expiries.delete(lease.expiry)
     this.#checkpoints.delete(lease.checkpoint)
     deleteLeaseRow(rows, id)
@@ -235,7 +235,7 @@ export class Lessor {
    * some are attached or detached meanwhile. The caller owns the array.
    */
   keySteps(id: LeaseId): Generator<undefined, Key[], undefined> {
-    return this.#listings.copySteps(this.#leases.get(id)?.keys ?? NO_KEYS, (order) => order, this.#nextOrder)
+    return this.#keyCopier.copySteps(this.#leases.get(id)?.keys ?? NO_KEYS, (order) => order, this.#nextOrder)
   }
 
   /** Returns a live iterator over the IDs of all leases: it sees later grants and revocations. */
@@ -245,7 +245,7 @@ export class Lessor {
 
   /** Lists in steps the leases that exist when the listing starts. Only the primary sorts them, by deadline. */
   *listSteps(): Generator<undefined, LeaseId[], undefined> {
-    const ids = yield* this.#listings.copySteps(this.#leases, ({ expiry }) => expiry.order, this.#nextOrder)
+    const ids = yield* this.#keyCopier.copySteps(this.#leases, ({ expiry }) => expiry.order, this.#nextOrder)
     if (!this.#primary) return ids
     const sorter = new DeadlineHeap<LeaseId>()
     for (const [i, id] of ids.entries()) {
@@ -340,12 +340,12 @@ export class Lessor {
   expired(nowMs: number, limit = EXPIRED_PER_SCAN): LeaseId[] {
     const ids: LeaseId[] = []
     while (ids.length < limit) {
-      const alarm = this.#expiries.peek()
-      if (alarm === undefined || alarm.timeMs > this.#passedMs(nowMs)) break
-      if (!alarm.owner.reported) this.#reportedCount++
-      alarm.owner.reported = true
-      ids.push(alarm.owner.id)
-      this.#expiries.set(alarm, nowMs + this.#options.expiredRetryMs)
+      const deadline = this.#expiries.peek()
+      if (deadline === undefined || deadline.timeMs > this.#passedMs(nowMs)) break
+      if (!deadline.owner.reported) this.#reportedCount++
+      deadline.owner.reported = true
+      ids.push(deadline.owner.id)
+      this.#expiries.set(deadline, nowMs + this.#options.expiredRetryMs)
     }
     return ids
   }
@@ -359,14 +359,14 @@ export class Lessor {
     const { checkpointIntervalMs } = this.#options
     if (checkpointIntervalMs === undefined) return due
     while (due.length < limit) {
-      const alarm = this.#checkpoints.peek()
-      if (alarm === undefined || alarm.timeMs > nowMs) break
-      const lease = alarm.owner
+      const deadline = this.#checkpoints.peek()
+      if (deadline === undefined || deadline.timeMs > nowMs) break
+      const lease = deadline.owner
       if (nowMs >= lease.deadlineMs) {
-        this.#checkpoints.delete(alarm)
+        this.#checkpoints.delete(deadline)
         continue
       }
-      this.#checkpoints.set(alarm, nowMs + checkpointIntervalMs)
+      this.#checkpoints.set(deadline, nowMs + checkpointIntervalMs)
       const remainingTtlSeconds = Math.ceil((lease.deadlineMs - nowMs) / 1000)
       // A lease that was just renewed, or extended by a promotion, has its full TTL left.
       if (remainingTtlSeconds >= lease.ttlSeconds) continue
@@ -456,14 +456,14 @@ export class Lessor {
   }
 
   #release(lease: Lease, key: Key): void {
-    this.#listings.onDeleted(lease.keys, key, lease.keys.get(key)!)
+    this.#keyCopier.onDeleted(lease.keys, key, lease.keys.get(key)!)
     lease.keys.delete(key)
   }
 
-  #settle(id: LeaseId, cause: RevocationWaitResult): void {
+  #settle(id: LeaseId, result: RevocationWaitResult): void {
     const listeners = this.#listeners.get(id)
     this.#listeners.delete(id)
-    if (listeners !== undefined) for (const listener of listeners) listener(cause)
+    if (listeners !== undefined) for (const listener of listeners) listener(result)
   }
 
   #dropDeadlines(): void {

@@ -41,4 +41,4 @@ export interface LeaseCheckpoint {
 
 /** Why the wait for an expired lease ended: the lease was revoked, or this member is no longer primary. */
 export type RevocationWaitResult = 'revoked' | 'demoted'
-export type RevocationListener = (cause: RevocationWaitResult) => void
+export type RevocationListener = (result: RevocationWaitResult) => void

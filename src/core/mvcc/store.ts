@@ -154,14 +154,14 @@ export class Store implements WatchSource {
   }
 
   /**
-   * Builds the index from the backend's rows, in slices, and resumes an interrupted compaction. `restored` has already
+   * Builds the index from the backend's rows, in slices, and resumes an interrupted compaction. `filled` has already
    * seen all rows of the backend; the store takes it over. The caller keeps the backend.
    * @throws CorruptStore when the rows contradict each other.
    */
-  static async open(backend: Backend, options: StoreOptions, restored?: IndexRebuilder): Promise<Store> {
-    const restore = restored ?? new IndexRebuilder(backend, options)
-    if (restored === undefined) await restore.scan()
-    const { index, log } = restore
+  static async open(backend: Backend, options: StoreOptions, filled?: IndexRebuilder): Promise<Store> {
+    const rebuilder = filled ?? new IndexRebuilder(backend, options)
+    if (filled === undefined) await rebuilder.scan()
+    const { index, log } = rebuilder
     if (backend.fetch !== undefined) log.rows.blocking = new ReadBackOff(schedulerOf(options.clock))
     const runner = schedulerOf(options.clock).queue('large', { onFailure: options.onFailure })
     const finished = compactionRow(backend, FINISHED_COMPACT_KEY)
@@ -170,9 +170,9 @@ export class Store implements WatchSource {
     // A store written by an earlier release has no row of lost puts (keys/lost-puts.ts). Derive those of its last
     // compaction.
     if (index.lost.compact(finished)) log.queueRow('meta', LOST_PUTS_KEY, index.lost.encode())
-    await runner.runAsync(restore.fillSteps(options.onLeasedKey ?? (() => undefined)))
-    await runner.runAsync(restore.forgetSteps(finished))
-    const revision = Math.max(1, restore.lastMain, finished, scheduled)
+    await runner.runAsync(rebuilder.fillSteps(options.onLeasedKey ?? (() => undefined)))
+    await runner.runAsync(rebuilder.forgetSteps(finished))
+    const revision = Math.max(1, rebuilder.lastMain, finished, scheduled)
     const parts = { backend, index, log, pins: new ReadPins(options.clock), hashes: new CompactionHashes() }
     const compactor = new Compactor(
       {

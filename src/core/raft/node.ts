@@ -530,11 +530,11 @@ export class RawNode {
 
   #propose(payloads: readonly EntryPayload[]): ProposalAcceptance {
     if (this.raft.role === 'leader') return proposeAsLeader(this.raft, payloads) === undefined ? 'accepted' : 'dropped'
-    let outcome: ProposalAcceptance = 'accepted'
+    let acceptance: ProposalAcceptance = 'accepted'
     for (const entries of chunksOf(payloads, this.raft.config.maxSizePerMessageBytes)) {
-      outcome = this.#forward(MessageType.MsgProp, this.raft.id, entries)
+      acceptance = this.#forward(MessageType.MsgProp, this.raft.id, entries)
     }
-    return outcome
+    return acceptance
   }
 
   #forward(type: MessageType, from: MemberId, entries: Entry[]): ProposalAcceptance {

@@ -29,7 +29,7 @@ export interface AbsentMemberTrackerParts {
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly eventHistory: EventHistory
   readonly leadership: Pick<LeaderTracker, 'isLeader'>
-  readonly own: AutoMemberChanges
+  readonly autoChanges: AutoMemberChanges
 }
 
 export class AbsentMemberTracker {
@@ -65,17 +65,17 @@ export class AbsentMemberTracker {
   }
 
   async #removeNext(): Promise<void> {
-    const { eventHistory, own } = this.#host
+    const { eventHistory, autoChanges } = this.#host
     if (this.#dueMembers().length === 0) return eventHistory.waits(TASK, undefined)
     let removed: MemberRecord | undefined
-    const refusal = await own.run(async (): Promise<Status | undefined> => {
+    const refusal = await autoChanges.run(async (): Promise<Status | undefined> => {
       const due = this.#dueMembers()
       const next = due.find(({ isLearner }) => isLearner) ?? due[0]
       if (next === undefined) return undefined
       const why = next.isLearner ? undefined : this.#whyNot(due)
       eventHistory.waits(TASK, why)
       if (why !== undefined) return undefined
-      const failed = await own.remove(next.id)
+      const failed = await autoChanges.remove(next.id)
       if (failed === undefined) removed = next
       return failed
     })
@@ -99,7 +99,7 @@ export class AbsentMemberTracker {
     const voters = votersOf(this.#host.membership)
     const staying = voters.filter((voter) => !due.includes(voter))
     if (staying.length < VOTERS_MIN) return `without ${describeMembers(due)}, fewer than ${VOTERS_MIN} voters remain`
-    const unsteady = membersWithoutStableLink(staying, this.#host.own.facts())
+    const unsteady = membersWithoutStableLink(staying, this.#host.autoChanges.facts())
     return unsteady.length === 0 ? undefined : `${describeMembers(unsteady)} must be connected for 5 s first`
   }
 }

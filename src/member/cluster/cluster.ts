@@ -109,7 +109,7 @@ export class Cluster implements MemberClusterApi {
   readonly corruption: CorruptionChecks
   readonly downgrades: Downgrades
   readonly publisher: AttributePublisher
-  readonly firstContact: BlankLogTracker
+  readonly blankLogTracker: BlankLogTracker
   readonly servedVoters: PublishedVoters
   readonly etcdMembers: EtcdMembers
   readonly #held: HeldVersion
@@ -142,7 +142,7 @@ export class Cluster implements MemberClusterApi {
       logger,
     }))
     const held = (this.#held = new HeldVersion({ membership, serverVersion, versionMark, logger }))
-    const own = new AutoMemberChanges({
+    const autoChanges = new AutoMemberChanges({
       driver,
       self,
       membership,
@@ -159,7 +159,7 @@ export class Cluster implements MemberClusterApi {
       membership,
       links,
       logger,
-      own,
+      autoChanges,
       queries,
       etcdMembers,
       onDiffers,
@@ -190,7 +190,7 @@ export class Cluster implements MemberClusterApi {
       clock,
       eventHistory,
       leadership,
-      own,
+      autoChanges,
     })
     this.#absences = absences
     this.#joins = new JoinRequestHandler({
@@ -199,7 +199,7 @@ export class Cluster implements MemberClusterApi {
       placement,
       clock,
       eventHistory,
-      own,
+      autoChanges,
       absences,
       changes,
       clusterFacts,
@@ -266,10 +266,10 @@ export class Cluster implements MemberClusterApi {
       replacements: this.#replacements,
       corruption: settings.corruption,
     })
-    this.firstContact = new BlankLogTracker(parts.recovered, parts.store.revision)
+    this.blankLogTracker = new BlankLogTracker(parts.recovered, parts.store.revision)
     this.servedVoters = new PublishedVoters(membership, driver.node, parts.recovered.entries)
     this.publisher = new AttributePublisher({
-      firstContact: this.firstContact,
+      blankLogTracker: this.blankLogTracker,
       self,
       clusterId,
       name,
@@ -386,7 +386,7 @@ export class Cluster implements MemberClusterApi {
   /** Called after a snapshot from another member has replaced the state. */
   onInstalled(): void {
     this.#config.onInstalled()
-    this.firstContact.onStored()
+    this.blankLogTracker.onStored()
     this.publisher.onInstalled()
     this.version.onInstalled()
   }

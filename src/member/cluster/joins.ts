@@ -40,7 +40,7 @@ export interface JoinRequestHandlerParts {
   readonly placement: Pick<LeaderPlacement, 'isReached'>
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly eventHistory: EventHistory
-  readonly own: AutoMemberChanges
+  readonly autoChanges: AutoMemberChanges
   readonly absences: Pick<AbsentMemberTracker, 'lengthMs'>
   readonly changes: Pick<MemberChanges, 'promoteHere'>
   readonly clusterFacts: Pick<LocalClusterRecords, 'whyNotToken'>
@@ -57,8 +57,8 @@ export class JoinRequestHandler {
 
   /** See `MemberClusterApi.joinHere`. */
   async joinHere(request: JoinRequest): Promise<MembersOutcome> {
-    const { own, membership } = this.#host
-    const refusal = await own.run(async () =>
+    const { autoChanges, membership } = this.#host
+    const refusal = await autoChanges.run(async () =>
       request.isRunning ? this.#promote(request.id) : ((await this.#checkToken(request)) ?? this.#admit(request)),
     )
     if (refusal !== undefined) return refusedWith(refusal)
@@ -73,7 +73,7 @@ export class JoinRequestHandler {
   }
 
   async #admit({ id, name, peerUrls, replicaLearnersMax }: JoinRequest): Promise<Status | undefined> {
-    const { membership, own, eventHistory, clock } = this.#host
+    const { membership, autoChanges, eventHistory, clock } = this.#host
     if (membership.get(id) !== undefined) return undefined
     if (membership.isRemoved(id)) return errors.memberNotFound
     const isComplete = id !== NO_MEMBER && peerUrls.length > 0 && peerUrls.every((url) => URL.canParse(url))
@@ -88,7 +88,7 @@ export class JoinRequestHandler {
     if (old !== undefined) {
       const why = this.#whyStays(old, sameUrl.includes(old)) ?? whyAmbiguous([old, ...more])
       if (why !== undefined) return failedPrecondition(why)
-      const removed = await own.remove(old.id)
+      const removed = await autoChanges.remove(old.id)
       if (removed !== undefined) return removed
       eventHistory.did('removed a member whose place a new one takes', {
         'removed-member-id': hexId(old.id),
@@ -101,7 +101,7 @@ export class JoinRequestHandler {
       return failedPrecondition(`${describeMembers(learners)} must be promoted first`)
     // Record the name now, before the member publishes it, so that a later join under this name finds the member.
     const member: MemberRecord = { id, peerUrls, isLearner: true, name, clientUrls: [] }
-    const refusal = membership.checkAdd(member) ?? (await own.addLearner(member))
+    const refusal = membership.checkAdd(member) ?? (await autoChanges.addLearner(member))
     if (refusal !== undefined) return refusal
     this.#newest = { id, addedMs: clock.monotonicMs() }
     eventHistory.did('added a member that joins by itself', {
@@ -129,7 +129,7 @@ export class JoinRequestHandler {
 
   /** Returns why `old` cannot be replaced. */
   #whyStays(old: MemberRecord, hasSameUrl: boolean): string | undefined {
-    const { self, placement, clock, own, absences } = this.#host
+    const { self, placement, clock, autoChanges, absences } = this.#host
     const isStarting = this.#newest?.id === old.id && clock.monotonicMs() - this.#newest.addedMs < FIRST_CONNECTION_MS
     if (old.id === self || isStarting || placement.isReached(old.id)) {
       return `${describeMembers([old])} is running with the same ${hasSameUrl ? 'peer URL' : 'name'}`
@@ -137,15 +137,15 @@ export class JoinRequestHandler {
     if (!hasSameUrl && absences.lengthMs(old.id) < MOVED_AFTER_MS) {
       return `${describeMembers([old])} has the same name, and has not been away for ${MOVED_AFTER_MS / 1000} s`
     }
-    return whyNotReplace(old.id, own.facts())
+    return whyNotReplace(old.id, autoChanges.facts())
   }
 
   async #promote(id: MemberId): Promise<Status | undefined> {
-    const { membership, own, changes, eventHistory } = this.#host
+    const { membership, autoChanges, changes, eventHistory } = this.#host
     const member = membership.get(id)
     if (member === undefined) return errors.memberNotFound
     if (!member.isLearner) return undefined
-    const why = whyNotVoter(id, own.facts())
+    const why = whyNotVoter(id, autoChanges.facts())
     if (why !== undefined) return failedPrecondition(why)
     const outcome = await changes.promoteHere(id)
     if (outcome.kind === 'refused') return outcome.status

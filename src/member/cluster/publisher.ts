@@ -20,7 +20,7 @@ export interface AttributePublisherOptions {
   readonly logger: Logger
   readonly proposer: Pick<Proposer, 'submitAsync'>
   readonly membership: Pick<Membership, 'get'>
-  readonly firstContact: Pick<BlankLogTracker, 'isBlank' | 'made'>
+  readonly blankLogTracker: Pick<BlankLogTracker, 'isBlank' | 'made'>
 }
 
 export class AttributePublisher {
@@ -36,7 +36,7 @@ export class AttributePublisher {
   /** Retries until it succeeds or `close` is called. */
   async publish(): Promise<void> {
     const { self, clusterId, name, clientUrls, clock, logger, proposer, heartbeatMs, requestTimeoutMs } = this.#options
-    const { firstContact } = this.#options
+    const { blankLogTracker } = this.#options
     const { signal } = this.#closing
     const fields = {
       'local-member-id': hexId(self),
@@ -45,11 +45,11 @@ export class AttributePublisher {
     }
     const warn = ({ message }: Status): void =>
       logger.warn('failed to publish local member to cluster through raft', { ...fields, error: message })
-    if (firstContact.isBlank) {
+    if (blankLogTracker.isBlank) {
       // Wait until the log is not blank. Otherwise the others could commit the attributes first, and a restart of this
       // member would look like a lost disk (blank-log-tracker.ts).
       const timer = clock.every(requestTimeoutMs, () => warn(errors.deadlineExceeded))
-      await untilAborted(signal, firstContact.made).catch(() => undefined)
+      await untilAborted(signal, blankLogTracker.made).catch(() => undefined)
       timer.cancel()
     }
     while (!signal.aborted) {

@@ -39,8 +39,8 @@ export const describeMembers = (members: readonly MemberRecord[]): string =>
   members.map(({ id, name, peerUrls }) => `${name} (${hexId(id)}, ${peerUrls.join()})`.trimStart()).join(' and ')
 
 /** Returns those of `members` that this member has not been connected to for long enough. */
-export const membersWithoutStableLink = (members: readonly MemberRecord[], facts: ReconfigCheckInput): MemberRecord[] =>
-  members.filter((member) => connectedOf(facts, [member]) === 0)
+export const membersWithoutStableLink = (members: readonly MemberRecord[], input: ReconfigCheckInput): MemberRecord[] =>
+  members.filter((member) => connectedOf(input, [member]) === 0)
 
 /** Logs why a change of member `id` is refused, and returns `status`. */
 function refuse(
@@ -59,60 +59,60 @@ function refuse(
 }
 
 /** Returns undefined if the member may be added. The new quorum must exist without it, since it has not started. */
-export function mayAdd(member: MemberRecord, facts: ReconfigCheckInput): Status | undefined {
-  const voters = votersOf(facts.membership)
-  if (member.isLearner && facts.isAlone === true) return undefined
+export function mayAdd(member: MemberRecord, input: ReconfigCheckInput): Status | undefined {
+  const voters = votersOf(input.membership)
+  if (member.isLearner && input.isAlone === true) return undefined
   const started = startedOf(voters)
   // A single member may always add a second one. Restored clusters grow that way.
   const isSecond = started === 1 && voters.length === 1
   if (!member.isLearner && !isSecond && started < quorumOf(voters.length + 1)) {
     const message = 'rejecting member add request; not enough healthy members'
-    return refuse(facts, 'add', member.id, errors.notEnoughStarted, message)
+    return refuse(input, 'add', member.id, errors.notEnoughStarted, message)
   }
-  if (voters.length !== 1 && connectedOf(facts, voters) < quorumOf(voters.length + 1)) {
+  if (voters.length !== 1 && connectedOf(input, voters) < quorumOf(voters.length + 1)) {
     const message =
       'rejecting member add request; local member has not been connected to majority peers, reconfigure breaks active quorum'
-    return refuse(facts, 'add', member.id, errors.unhealthy, message)
+    return refuse(input, 'add', member.id, errors.unhealthy, message)
   }
   return undefined
 }
 
-export function mayRemove(id: MemberId, facts: ReconfigCheckInput): Status | undefined {
-  const { membership, links, self } = facts
+export function mayRemove(id: MemberId, input: ReconfigCheckInput): Status | undefined {
+  const { membership, links, self } = input
   // Learners do not count for a quorum.
   if (membership.get(id)?.isLearner === true) return undefined
   const voters = votersOf(membership)
   const left = voters.filter((voter) => voter.id !== id)
   if (startedOf(left) < quorumOf(left.length)) {
     const message = 'rejecting member remove request; not enough healthy members'
-    return refuse(facts, 'remove', id, errors.notEnoughStarted, message)
+    return refuse(input, 'remove', id, errors.notEnoughStarted, message)
   }
   // Removing an unreachable member is safe: it contributes nothing to the current quorum.
   if (id !== self && links.activeSinceMs(id) === undefined) return undefined
-  if (connectedOf(facts, voters) - 1 < 1 + Math.floor((voters.length - 1) / 2)) {
+  if (connectedOf(input, voters) - 1 < 1 + Math.floor((voters.length - 1) / 2)) {
     const message =
       'rejecting member remove request; local member has not been connected to all peers, reconfigure breaks active quorum'
-    return refuse(facts, 'remove', id, errors.unhealthy, message)
+    return refuse(input, 'remove', id, errors.unhealthy, message)
   }
   return undefined
 }
 
 /** Returns undefined when the learner may be promoted. It counts as a started voter. */
-export function mayPromote(id: MemberId, facts: ReconfigCheckInput): Status | undefined {
-  const voters = votersOf(facts.membership)
+export function mayPromote(id: MemberId, input: ReconfigCheckInput): Status | undefined {
+  const voters = votersOf(input.membership)
   if (startedOf(voters) + 1 >= quorumOf(voters.length + 1)) return undefined
   const message = 'rejecting member promote request; not enough healthy members'
-  return refuse(facts, 'promote', id, errors.notEnoughStarted, message)
+  return refuse(input, 'promote', id, errors.notEnoughStarted, message)
 }
 
 /**
  * Checks that a member that lost its data may be replaced: it is unreachable, and the others have a quorum without it.
  * Applies even without `--strict-reconfig-check`, since no operator decides this change.
  */
-export function mayReplace(id: MemberId, facts: ReconfigCheckInput): Status | undefined {
-  const { links, self, logger } = facts
+export function mayReplace(id: MemberId, input: ReconfigCheckInput): Status | undefined {
+  const { links, self, logger } = input
   const isActive = id === self || links.activeSinceMs(id) !== undefined
-  if (!isActive && whyNotReplace(id, facts) === undefined) return undefined
+  if (!isActive && whyNotReplace(id, input) === undefined) return undefined
   logger.warn('rejecting member replace request; the member is active, or the others have no quorum without it', {
     'local-member-id': hexId(self),
     'requested-member-replace': hexId(id),
@@ -122,13 +122,13 @@ export function mayReplace(id: MemberId, facts: ReconfigCheckInput): Status | un
 }
 
 /** Returns undefined when the voters have a quorum without the member. */
-export function whyNotReplace(id: MemberId, facts: ReconfigCheckInput): string | undefined {
-  const voters = votersOf(facts.membership)
+export function whyNotReplace(id: MemberId, input: ReconfigCheckInput): string | undefined {
+  const voters = votersOf(input.membership)
   const others = voters.filter((voter) => voter.id !== id)
-  const missing = quorumOf(voters.length) - connectedOf(facts, others)
-  if (missing <= 0 || facts.isAlone === true) return undefined
+  const missing = quorumOf(voters.length) - connectedOf(input, others)
+  if (missing <= 0 || input.isAlone === true) return undefined
   if (others.length < quorumOf(voters.length)) return 'the other voters are too few for a quorum'
-  return `for a quorum, ${missing} of ${describeMembers(membersWithoutStableLink(others, facts))} must be connected for 5 s`
+  return `for a quorum, ${missing} of ${describeMembers(membersWithoutStableLink(others, input))} must be connected for 5 s`
 }
 
 /** Returns how many of the voters must be connected for a promotion. See `whyNotVoter`. */
@@ -139,13 +139,13 @@ export const votersNeededForPromotion = (voters: number): number => (voters === 
  * enlarges the quorum. The existing voters must then reach it alone, because the new one could fail at once. A cluster
  * with one voter is exempt, or it could never grow.
  */
-export function whyNotVoter(id: MemberId, facts: ReconfigCheckInput): string | undefined {
-  const voters = votersOf(facts.membership)
+export function whyNotVoter(id: MemberId, input: ReconfigCheckInput): string | undefined {
+  const voters = votersOf(input.membership)
   const needed = votersNeededForPromotion(voters.length)
   const isLarger = needed > quorumOf(voters.length)
   const unsteady = [
-    ...membersWithoutStableLink([facts.membership.get(id)!], facts),
-    ...(isLarger && connectedOf(facts, voters) < needed ? membersWithoutStableLink(voters, facts) : []),
+    ...membersWithoutStableLink([input.membership.get(id)!], input),
+    ...(isLarger && connectedOf(input, voters) < needed ? membersWithoutStableLink(voters, input) : []),
   ]
   return unsteady.length === 0 ? undefined : `${describeMembers(unsteady)} must be connected for 5 s first`
 }

@@ -27,7 +27,7 @@ export interface MemberReplacementsParts {
   readonly membership: Membership
   readonly links: LinkActivity
   readonly logger: Logger
-  readonly own: AutoMemberChanges
+  readonly autoChanges: AutoMemberChanges
   readonly queries: Pick<PeerQueries, 'rebuild'>
   readonly etcdMembers: Pick<EtcdMembers, 'any'>
   /**
@@ -49,7 +49,7 @@ export class MemberReplacements {
    * lead.
    */
   replaceHere(replacement: MemberReplacement): Promise<Status | undefined> {
-    return this.#host.own.run(() => this.#replace(replacement))
+    return this.#host.autoChanges.run(() => this.#replace(replacement))
   }
 
   /** Reports whether the member could be replaced if it were unreachable and all connections were old enough. */
@@ -77,7 +77,7 @@ export class MemberReplacements {
   }
 
   async #replace({ oldId, newId, peerUrls }: MemberReplacement): Promise<Status | undefined> {
-    const { self, membership, logger, own } = this.#host
+    const { self, membership, logger, autoChanges } = this.#host
     if (membership.get(newId) !== undefined) return undefined
     // The old member is gone if an earlier request already removed it.
     const old = membership.get(oldId)
@@ -88,7 +88,7 @@ export class MemberReplacements {
       name: '',
       clientUrls: [],
     }
-    const refusal = membership.checkAdd(member, oldId) ?? mayReplace(oldId, own.facts())
+    const refusal = membership.checkAdd(member, oldId) ?? mayReplace(oldId, autoChanges.facts())
     if (refusal !== undefined) return refusal
     logger.warn('replacing a member that lost its data', {
       'local-member-id': hexId(self),
@@ -96,7 +96,7 @@ export class MemberReplacements {
       'added-member-id': hexId(newId),
       'added-member-peer-urls': member.peerUrls,
     })
-    const removed = old === undefined ? undefined : await own.remove(oldId)
-    return removed ?? own.addLearner(member)
+    const removed = old === undefined ? undefined : await autoChanges.remove(oldId)
+    return removed ?? autoChanges.addLearner(member)
   }
 }

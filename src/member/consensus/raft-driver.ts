@@ -277,9 +277,9 @@ export class RaftDriver {
   #propose(propose: () => ProposalAcceptance): Term | undefined {
     if (this.#stopped) return undefined
     const boundTo = this.node.proposalTerm
-    const outcome = propose()
+    const acceptance = propose()
     this.pump()
-    return outcome === 'accepted' ? boundTo : undefined
+    return acceptance === 'accepted' ? boundTo : undefined
   }
 
   readIndex(context: Uint8Array): void {

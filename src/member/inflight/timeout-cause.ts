@@ -22,16 +22,16 @@ export interface TimeoutContext {
 }
 
 /** Returns the error for a request that began at `startedMs`. `taken`: consensus had accepted it. */
-export function timeoutCause(startedMs: number, taken: boolean, facts: TimeoutContext): Status {
+export function timeoutCause(startedMs: number, taken: boolean, context: TimeoutContext): Status {
   if (!taken) return errors.deadlineExceeded
-  const { self, leader, electedMs, electionMs, members, links } = facts
+  const { self, leader, electedMs, electionMs, members, links } = context
   // The request began within two election timeouts before this member's election, so the previous leader may have
   // accepted and lost it.
   if (startedMs > electedMs - 2 * electionMs && startedMs < electedMs) return errors.timeoutLeaderFailure
   return isConnected() ? errors.timeout : errors.timeoutConnectionLost
 
   function isConnected(): boolean {
-    if (leader === NO_MEMBER || facts.isAlone === true) return true
+    if (leader === NO_MEMBER || context.isAlone === true) return true
     if (leader !== self) return isConnectedSince(links, startedMs, leader)
     return countConnectedSince(links, startedMs, self, members) >= quorumOf(members.length)
   }

@@ -73,7 +73,7 @@ export class LeaseRequests implements LeaseApi {
 
   readonly backlog: RenewalBacklog
   readonly #host: LeaseRequestsParts
-  readonly #leader: LeaseForwarders
+  readonly #forwarders: LeaseForwarders
   readonly #runner: TaskQueue
   /** Listings that wait because `LISTS_MAX` are running. Each function starts one. */
   readonly #nextLists = new RingQueue<() => void>()
@@ -83,7 +83,7 @@ export class LeaseRequests implements LeaseApi {
     const { clock, requestTimeoutMs: timeoutMs, delayed } = host
     this.#host = host
     this.backlog = new RenewalBacklog(host.backlogBytes)
-    this.#leader = createLeaseForwarders(host, this, { clock, timeoutMs, delayed, term: () => host.member.term })
+    this.#forwarders = createLeaseForwarders(host, this, { clock, timeoutMs, delayed, term: () => host.member.term })
     this.#runner = schedulerOf(host.clock).queue('large', {
       onFailure: (cause) => host.onFatal(new Error('a lease call failed', { cause })),
     })
@@ -225,7 +225,7 @@ export class LeaseRequests implements LeaseApi {
   }
 
   #forwardRenewal(id: LeaseId, waiter: ResultWaiter<number>): void {
-    this.#leader.renewals.forward(id, waiter)
+    this.#forwarders.renewals.forward(id, waiter)
   }
 
   batchHere(
@@ -285,7 +285,7 @@ export class LeaseRequests implements LeaseApi {
       if (!withKeys || result.grantedTtl === 0) waiter.onResult(result)
       else barrier.wait({ onReady: () => this.#addKeys(id, result, waiter), onFailed })
     }
-    this.#leader.times.forward(id, { onResult, onFailed })
+    this.#forwarders.times.forward(id, { onResult, onFailed })
   }
 
   timeToLiveHere(id: LeaseId, withKeys: boolean, waiter: ResultWaiter<LeaseTimeToLive>): void {

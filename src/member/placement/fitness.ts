@@ -14,7 +14,7 @@ const SAMPLE_WEIGHT = 1 / 4
 
 export class LeaderFitness {
   readonly #node: Pick<RawNode, 'lastIndex' | 'stable' | 'committed' | 'applied'>
-  readonly #limits: LinkThresholdTicks
+  readonly #thresholds: LinkThresholdTicks
   readonly #tickMs: number
   #ticks = 0
   #tickedMs: number | undefined
@@ -44,11 +44,11 @@ export class LeaderFitness {
 
   constructor(
     node: Pick<RawNode, 'lastIndex' | 'stable' | 'committed' | 'applied'>,
-    limits: LinkThresholdTicks,
+    thresholds: LinkThresholdTicks,
     tickMs: number,
   ) {
     this.#node = node
-    this.#limits = limits
+    this.#thresholds = thresholds
     this.#tickMs = tickMs
   }
 
@@ -62,7 +62,7 @@ export class LeaderFitness {
    * that lacks CPU reads a link probe only several turns after its arrival.
    */
   get hasPaused(): boolean {
-    return this.#ticks - this.#laggedTick <= this.#limits.memory
+    return this.#ticks - this.#laggedTick <= this.#thresholds.memory
   }
 
   /** Whether most log writes take longer than a tick. The value does not change while nothing is written. */
@@ -79,7 +79,7 @@ export class LeaderFitness {
     this.#ticks++
     this.#countLateness(Math.max(0, nowMs - (this.#tickedMs ?? nowMs) - this.#tickMs))
     this.#tickedMs = nowMs
-    if (this.#ticks % this.#limits.memory === 0) [this.#earlierLagTicks, this.#lagTicks] = [this.#lagTicks, 0]
+    if (this.#ticks % this.#thresholds.memory === 0) [this.#earlierLagTicks, this.#lagTicks] = [this.#lagTicks, 0]
     // A new leader may have truncated the log to before the sampled entry.
     const isDurable = node.stable >= Math.min(this.#written, node.lastIndex)
     if (this.#isSampleNew) this.#slowShare += SAMPLE_WEIGHT * (Number(!isDurable) - this.#slowShare)
@@ -96,7 +96,7 @@ export class LeaderFitness {
   #countLateness(lateMs: number): void {
     // The threshold is two ticks below that for a link. Members do not tick in phase, so the others may measure a pause
     // of this process as that much longer, and would blame the link.
-    const stallMs = (this.#limits.stall - 2) * this.#tickMs
+    const stallMs = (this.#thresholds.stall - 2) * this.#tickMs
     if (lateMs > stallMs) this.#pausedTick = this.#ticks
     this.#lateMs = Math.max(0, this.#lateMs - LATE_PART * this.#tickMs) + lateMs
     if (this.#lateMs <= stallMs) return

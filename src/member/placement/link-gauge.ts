@@ -18,7 +18,7 @@ const LOSSY_STALLS = 2
 const LOSSY_SHARE = 0.2
 
 export class LinkGauge {
-  readonly #limits: LinkThresholdTicks
+  readonly #thresholds: LinkThresholdTicks
   #echo: number
   #ticks = 0
   #silentTicks = 0
@@ -28,13 +28,13 @@ export class LinkGauge {
   readonly #stalls: { readonly endTick: number; readonly ticks: number }[] = []
 
   /** Echoes up to `seq` belong to an earlier measurement. */
-  constructor(limits: LinkThresholdTicks, seq: number) {
-    this.#limits = limits
+  constructor(thresholds: LinkThresholdTicks, seq: number) {
+    this.#thresholds = thresholds
     this.#echo = seq
   }
 
   get grade(): LinkGrade {
-    const { stall, down, memory } = this.#limits
+    const { stall, down, memory } = this.#thresholds
     if (this.#silentTicks >= down) return 'down'
     if (this.#firstTick === undefined) return 'unsure'
     const stalls = this.#stalls.map(({ ticks }) => ticks)
@@ -46,7 +46,7 @@ export class LinkGauge {
 
   /** Advances by one tick. `hasPaused` says that this process stalled, so a short gap is not blamed on the link. */
   tick(hasPaused: boolean): void {
-    const { stall, memory } = this.#limits
+    const { stall, memory } = this.#thresholds
     this.#ticks++
     this.#silentTicks = hasPaused && this.#silentTicks < stall ? 0 : this.#silentTicks + 1
     if (this.#ticks - (this.#stalls[0]?.endTick ?? Infinity) > memory) this.#stalls.shift()
@@ -54,7 +54,7 @@ export class LinkGauge {
 
   onEcho(seq: number): void {
     if (seq <= this.#echo) return
-    const { stall, down } = this.#limits
+    const { stall, down } = this.#thresholds
     // Allow more time for the first echo: it needs a round trip, and the other member must first start probing.
     const gapMax = this.#firstTick === undefined ? down - stall : stall
     if (this.#silentTicks >= gapMax) this.#stalls.push({ endTick: this.#ticks, ticks: this.#silentTicks })

@@ -48,7 +48,7 @@ export interface PlacementParts extends PlacementReportParts {
 export class LeaderPlacement {
   readonly #options: PlacementOptions
   readonly #parts: PlacementParts
-  readonly #limits: LinkThresholdTicks
+  readonly #thresholds: LinkThresholdTicks
   readonly #electionMs: number
   readonly #probes: LinkProbeExchange
   readonly #fitness: LeaderFitness
@@ -84,10 +84,10 @@ export class LeaderPlacement {
     const down = Math.max(electionTicks, 3 * stall)
     this.#options = options
     this.#parts = parts
-    this.#limits = { stall, down, memory: MEMORY_DOWNS * down }
+    this.#thresholds = { stall, down, memory: MEMORY_DOWNS * down }
     this.#electionMs = electionTicks * heartbeatMs
-    this.#probes = new LinkProbeExchange(this.#limits)
-    this.#fitness = new LeaderFitness(parts.driver.node, this.#limits, heartbeatMs)
+    this.#probes = new LinkProbeExchange(this.#thresholds)
+    this.#fitness = new LeaderFitness(parts.driver.node, this.#thresholds, heartbeatMs)
     this.#cooldown = new TransferCooldown(this.#electionMs)
     this.#preference = new PreferredLeaderBackoff(this.#electionMs)
     this.#rank = { priority: options.leaderPriority, electionMs: this.#electionMs }
@@ -107,7 +107,7 @@ export class LeaderPlacement {
   /** Whether this member has reached no quorum for longer than an election takes to begin. */
   get isIsolated(): boolean {
     const campaignTicks = (this.#isOn ? 1 : 2) * this.#options.electionTicks
-    return this.#parts.driver.node.ticksWithoutQuorum >= campaignTicks + this.#limits.stall
+    return this.#parts.driver.node.ticksWithoutQuorum >= campaignTicks + this.#thresholds.stall
   }
 
   get isSlow(): boolean {
@@ -159,7 +159,7 @@ export class LeaderPlacement {
     const { clock, driver } = this.#parts
     const nowMs = clock.monotonicMs()
     if (leader === NO_MEMBER && this.#term !== NO_TERM && term > this.#term)
-      this.#electingUntilMs = nowMs + this.#limits.stall * this.#options.heartbeatMs
+      this.#electingUntilMs = nowMs + this.#thresholds.stall * this.#options.heartbeatMs
     this.#term = leader === NO_MEMBER ? NO_TERM : term
     if (leader !== NO_MEMBER) {
       const last = this.#lastLeader
@@ -184,8 +184,8 @@ export class LeaderPlacement {
     node.failOverFast(this.#isOn)
     this.#hasRanks = this.#isOn && this.#voters.every((id) => network.rankOf?.(id)?.electionMs !== 0)
     this.#fitness.tick(nowMs)
-    if (++this.#ticks % (2 * this.#limits.down) === 0) this.#commits = [this.#commits[1], node.committed]
-    if (this.#recentCommits.push(node.committed) > this.#limits.stall) this.#recentCommits.shift()
+    if (++this.#ticks % (2 * this.#thresholds.down) === 0) this.#commits = [this.#commits[1], node.committed]
+    if (this.#recentCommits.push(node.committed) > this.#thresholds.stall) this.#recentCommits.shift()
 
     const disk = pace.tick()
     const mayRemove = this.#options.removeAfterMs > 0 && others.some(({ id }) => !this.#isLinked(id))
@@ -240,13 +240,13 @@ export class LeaderPlacement {
       isSlow,
       committed: driver.node.committed,
       earlierCommitted: this.#commits[0],
-      lagMsMax: Math.max(this.#limits.stall * this.#options.heartbeatMs, this.#fitness.lagMs),
+      lagMsMax: Math.max(this.#thresholds.stall * this.#options.heartbeatMs, this.#fitness.lagMs),
       disk,
       wasSlow: nowMs < this.#slowUntilMs,
       isInCooldown: !this.#cooldown.isOver(nowMs),
     })
     this.#betterTicks = transfer === undefined ? 0 : this.#betterTicks + 1
-    if (transfer === undefined || (!isForDisk(transfer) && this.#betterTicks < this.#limits.stall)) return
+    if (transfer === undefined || (!isForDisk(transfer) && this.#betterTicks < this.#thresholds.stall)) return
     this.#betterTicks = 0
     this.#running = transfer
     // Without fast failover no link probes are sent, so only this member knows of the cooldown.
@@ -292,7 +292,7 @@ export class LeaderPlacement {
   }
 
   #isSilent(id: MemberId): boolean {
-    return this.#parts.driver.node.silenceOf(id) >= this.#limits.stall
+    return this.#parts.driver.node.silenceOf(id) >= this.#thresholds.stall
   }
 
   #isLinked(id: MemberId): boolean {

@@ -51,14 +51,14 @@ export interface TransferDecision {
   readonly mayResign: boolean
 }
 
-export function decideLeaderTransfer(situation: TransferPolicyInput): TransferDecision | undefined {
-  const { disk, wasSlow, isInCooldown } = situation
+export function decideLeaderTransfer(input: TransferPolicyInput): TransferDecision | undefined {
+  const { disk, wasSlow, isInCooldown } = input
   const isHung = disk === 'a write of the log hangs' || (disk === 'a write of the store hangs' && !wasSlow)
-  if (isHung) return forHungDisk(situation, disk)
+  if (isHung) return forHungDisk(input, disk)
   if (isInCooldown) return undefined
-  if (disk === 'writers wait for the log') return forHungDisk(situation, disk)
-  const forDisk = disk === undefined || wasSlow ? undefined : forSlowDisk(situation, disk)
-  return forDisk ?? forLinks(situation) ?? forPriority(situation)
+  if (disk === 'writers wait for the log') return forHungDisk(input, disk)
+  const forDisk = disk === undefined || wasSlow ? undefined : forSlowDisk(input, disk)
+  return forDisk ?? forLinks(input) ?? forPriority(input)
 }
 
 /**
@@ -69,33 +69,33 @@ export const badLinksOf = (voters: readonly Voter[], hasPaused: boolean): Voter[
   voters.filter(({ link, view }) => link === 'down' || (link === 'lossy' && !hasPaused && view?.hasPaused !== true))
 
 /** A leader that cannot write serves nobody, so any voter that is up to date is better. */
-function forHungDisk(situation: TransferPolicyInput, cause: DiskFault): TransferDecision | undefined {
-  const current = rankSuccessors(situation).filter(({ match }) => match >= situation.committed)
-  const target = current.find((voter) => isFit(voter, situation)) ?? current[0]
+function forHungDisk(input: TransferPolicyInput, cause: DiskFault): TransferDecision | undefined {
+  const current = rankSuccessors(input).filter(({ match }) => match >= input.committed)
+  const target = current.find((voter) => isFit(voter, input)) ?? current[0]
   return target && { target: target.id, cause, mayResign: false }
 }
 
-function forSlowDisk(situation: TransferPolicyInput, cause: DiskFault): TransferDecision | undefined {
-  const { voters, committed } = situation
+function forSlowDisk(input: TransferPolicyInput, cause: DiskFault): TransferDecision | undefined {
+  const { voters, committed } = input
   const doubtful = voters.filter(({ link }) => link !== 'clean').length
   const isBetter = (voter: Voter): boolean =>
-    voter.view === undefined || (isFit(voter, situation) && uncleanOf(voter, situation) <= doubtful)
-  const target = rankSuccessors(situation).find((voter) => voter.match >= committed && isBetter(voter))
+    voter.view === undefined || (isFit(voter, input) && uncleanOf(voter, input) <= doubtful)
+  const target = rankSuccessors(input).find((voter) => voter.match >= committed && isBetter(voter))
   return target && { target: target.id, cause, mayResign: false }
 }
 
-function forLinks(situation: TransferPolicyInput): TransferDecision | undefined {
-  const { voters, hasPaused, earlierCommitted } = situation
+function forLinks(input: TransferPolicyInput): TransferDecision | undefined {
+  const { voters, hasPaused, earlierCommitted } = input
   const quorum = quorumOf(voters.length + 1)
   const bad = badLinksOf(voters, hasPaused)
   const isBetter = (voter: Voter): boolean => {
     // Members that stall at the same time see their links to each other as clean. So a voter that has stalled is
     // compared only with the leader's links that are down, not with its lossy ones.
     const cured = voter.view?.hasPaused === true ? bad.filter(({ link }) => link === 'down') : bad
-    return uncleanOf(voter, situation) <= Math.min(cured.length - 1, voters.length + 1 - quorum)
+    return uncleanOf(voter, input) <= Math.min(cured.length - 1, voters.length + 1 - quorum)
   }
-  const target = rankSuccessors(situation).find(
-    (voter) => voter.match >= earlierCommitted && isFit(voter, situation) && isBetter(voter),
+  const target = rankSuccessors(input).find(
+    (voter) => voter.match >= earlierCommitted && isFit(voter, input) && isBetter(voter),
   )
   if (target === undefined) return undefined
   const followers = voters.filter(({ id }) => target.view!.cleanIds.includes(id))
@@ -106,16 +106,16 @@ function forLinks(situation: TransferPolicyInput): TransferDecision | undefined 
  * Chooses a voter of higher priority. Its links and disk must be no worse than the leader's, or it would soon have to
  * hand the leadership back.
  */
-function forPriority(situation: TransferPolicyInput): TransferDecision | undefined {
-  const { voters, earlierCommitted, isSlow } = situation
+function forPriority(input: TransferPolicyInput): TransferDecision | undefined {
+  const { voters, earlierCommitted, isSlow } = input
   const down = voters.filter(({ link }) => link === 'down').length
   const isHealthy = (voter: Voter): boolean =>
     voter.link === 'clean' &&
     voter.match >= earlierCommitted &&
-    isFit(voter, situation) &&
+    isFit(voter, input) &&
     (isSlow || voter.view?.isSlow === false) &&
-    uncleanOf(voter, situation) <= down
-  const target = rankSuccessors(situation).find((voter) => voter.isPreferred && isHealthy(voter))
+    uncleanOf(voter, input) <= down
+  const target = rankSuccessors(input).find((voter) => voter.isPreferred && isHealthy(voter))
   return target && { target: target.id, cause: 'priority', mayResign: false }
 }
 
@@ -137,11 +137,11 @@ function uncleanOf({ link, view }: Voter, { voters }: Pick<TransferPolicyInput, 
  * Orders the voters for every hand-over. Those that keep up come first, because all writes wait until the successor has
  * the whole log. Then come the best links, the quick disks, the best ranks and the longest logs.
  */
-export const rankSuccessors = (situation: Pick<TransferPolicyInput, 'voters'>): Voter[] =>
-  situation.voters.toSorted(
+export const rankSuccessors = (input: Pick<TransferPolicyInput, 'voters'>): Voter[] =>
+  input.voters.toSorted(
     (a, b) =>
       Number(b.keepsUp) - Number(a.keepsUp) ||
-      uncleanOf(a, situation) - uncleanOf(b, situation) ||
+      uncleanOf(a, input) - uncleanOf(b, input) ||
       Number(a.view?.isSlow === true) - Number(b.view?.isSlow === true) ||
       compareRanks(a.rank, b.rank) ||
       b.match - a.match,

@@ -18,7 +18,7 @@ const FRESH_DOWNS = 2
 export type ProbeSelfReport = Omit<LinkProbe, 'seq' | 'echo' | 'hopLimit' | 'cleanIds'>
 
 export class LinkProbeExchange {
-  readonly #limits: LinkThresholdTicks
+  readonly #thresholds: LinkThresholdTicks
   #tick = 0
   /** Indexed by hop limit: the tick until which this member sends probes with that limit. */
   readonly #untilTicks = new Array<number>(HOP_LIMIT_MAX + 1).fill(0)
@@ -26,8 +26,8 @@ export class LinkProbeExchange {
   /** The latest probe from each voter, and the tick of its arrival. */
   readonly #heard = new Map<MemberId, { readonly probe: LinkProbe; readonly tick: number }>()
 
-  constructor(limits: LinkThresholdTicks) {
-    this.#limits = limits
+  constructor(thresholds: LinkThresholdTicks) {
+    this.#thresholds = thresholds
   }
 
   get isRunning(): boolean {
@@ -39,7 +39,7 @@ export class LinkProbeExchange {
    * ticks.
    */
   want(): void {
-    this.#untilTicks[HOP_LIMIT_MAX] = this.#tick + this.#limits.memory
+    this.#untilTicks[HOP_LIMIT_MAX] = this.#tick + this.#thresholds.memory
   }
 
   gradeOf(id: MemberId): LinkGrade {
@@ -49,7 +49,9 @@ export class LinkProbeExchange {
   /** Returns the last probe of a voter, unless it is old. */
   viewOf(id: MemberId): LinkProbe | undefined {
     const heard = this.#heard.get(id)
-    return heard !== undefined && this.#tick - heard.tick <= FRESH_DOWNS * this.#limits.down ? heard.probe : undefined
+    return heard !== undefined && this.#tick - heard.tick <= FRESH_DOWNS * this.#thresholds.down
+      ? heard.probe
+      : undefined
   }
 
   onProbe(from: MemberId, probe: LinkProbe): void {
@@ -57,7 +59,7 @@ export class LinkProbeExchange {
     // An echo above the current tick answers a probe that this member sent before it restarted.
     if (probe.echo <= this.#tick) this.#gauges.get(from)?.onEcho(probe.echo)
     if (probe.hopLimit > 0)
-      this.#untilTicks[Math.min(probe.hopLimit, HOP_LIMIT_MAX) - 1] = this.#tick + ASKED_DOWNS * this.#limits.down
+      this.#untilTicks[Math.min(probe.hopLimit, HOP_LIMIT_MAX) - 1] = this.#tick + ASKED_DOWNS * this.#thresholds.down
   }
 
   /** Advances by one tick, and starts or stops measuring the links to `voters`, which excludes this member. */
@@ -65,16 +67,16 @@ export class LinkProbeExchange {
     const seq = this.#tick++
     if (this.#hopLimit() < 0 && !this.isRunning) return
     const measured = this.#hopLimit() < 0 ? [] : voters
-    this.#gauges = new Map(measured.map((id) => [id, this.#gauges.get(id) ?? new LinkGauge(this.#limits, seq)]))
+    this.#gauges = new Map(measured.map((id) => [id, this.#gauges.get(id) ?? new LinkGauge(this.#thresholds, seq)]))
     for (const gauge of this.#gauges.values()) gauge.tick(hasPaused)
     for (const id of this.#heard.keys()) if (!voters.includes(id)) this.#heard.delete(id)
   }
 
   /** Returns the probes of this tick, with their receivers. */
-  toSend(view: ProbeSelfReport): [MemberId, LinkProbe][] {
+  toSend(selfReport: ProbeSelfReport): [MemberId, LinkProbe][] {
     const ids = [...this.#gauges.keys()]
     const probe = {
-      ...view,
+      ...selfReport,
       seq: this.#tick,
       hopLimit: this.#hopLimit(),
       cleanIds: ids.filter((id) => this.gradeOf(id) === 'clean'),

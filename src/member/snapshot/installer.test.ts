@@ -30,7 +30,7 @@ t.test('an interrupted installation leaves the old state in use', async (t) => {
     take: async (point) => {
       steps.push(`took ${point.index}`)
       for (const stage of ['receiving', 'waiting-for-log', 'switching'] as const) installation.enter(stage)
-      return { directory: 'store.next', backend: next, restored: new IndexRebuilder(next, { logger: silentLogger }) }
+      return { directory: 'store.next', backend: next, rebuilder: new IndexRebuilder(next, { logger: silentLogger }) }
     },
     store: { directory: 'store', backend: old },
     switched: new SwitchedBackend(old),

@@ -34,7 +34,7 @@ export interface InstallerOptions {
   readonly store: OpenStore
   readonly switched: SwitchedBackend
   /** Loads the whole state from a received store, in slices and without metrics. */
-  readonly load: (backend: Backend, restored: IndexRebuilder) => Promise<LoadedState>
+  readonly load: (backend: Backend, rebuilder: IndexRebuilder) => Promise<LoadedState>
   /** Closes the server and opens it again. */
   readonly reopen: () => void
   readonly state: ReplaceableMemberState
@@ -102,12 +102,12 @@ export class PeerSnapshotInstaller {
     const next = await take(at)
     let loaded: LoadedState | undefined
     try {
-      if (next.restored === undefined) {
+      if (next.rebuilder === undefined) {
         logger.warn('reopening the member to install a snapshot: two key indexes do not fit into its memory')
         reopen()
         return await untilAborted(signal, new Promise<never>(() => undefined))
       }
-      loaded = await load(next.backend, next.restored)
+      loaded = await load(next.backend, next.rebuilder)
       await committer.pause()
       signal.throwIfAborted()
     } catch (error) {

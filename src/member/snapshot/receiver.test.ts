@@ -78,9 +78,9 @@ const setup = (indexes?: IndexBuilder) => {
     machine: { applied: pointAt(10) },
   })
   const receive = async (at: number): Promise<void> => {
-    const receipt = await receiver.begin(messageAt(at))
-    for (const chunk of await chunksAt(at)) await receipt!.write(chunk)
-    await receipt!.finish()
+    const writer = await receiver.begin(messageAt(at))
+    for (const chunk of await chunksAt(at)) await writer!.write(chunk)
+    await writer!.finish()
   }
   return { directories, receiver, stepped, receive, state, installation }
 }
@@ -88,13 +88,13 @@ const setup = (indexes?: IndexBuilder) => {
 t.test('rows become a store that is not valid before the log begins with its snapshot', async (t) => {
   const { directories, receiver, stepped, receive, installation } = setup()
   const message = messageAt(42)
-  const receipt = await receiver.begin(message)
+  const writer = await receiver.begin(message)
   for (const chunk of await chunksAt(42)) {
-    await receipt!.write(chunk)
+    await writer!.write(chunk)
     chunk.fill(0xff) // The chunk was only borrowed.
   }
   t.same(stepped, [])
-  await receipt!.finish()
+  await writer!.finish()
   t.same(stepped, [message])
   const backend = directories.slots.get('store.next')!
   t.equal(appliedIndexOf(backend), 0)
@@ -118,10 +118,10 @@ t.test('rows become a store that is not valid before the log begins with its sna
 t.test('builds the key index while the rows arrive', async (t) => {
   const { directories, receiver, receive } = setup()
   await receive(42)
-  const { backend, restored } = await receiver.take(pointAt(42))
+  const { backend, rebuilder } = await receiver.take(pointAt(42))
   const memory = directories.slots.get('store.next')!
   memory.scan = () => t.fail('read again') as never
-  const store = await openStore(backend, {}, restored)
+  const store = await openStore(backend, {}, rebuilder)
   t.equal(store.indexedKeys, KEYS)
   t.equal(store.revision, KEYS + 1)
   for (const i of [0, 1, 500, KEYS - 1]) {
@@ -140,14 +140,14 @@ t.test('refuses contradictory revisions', async (t) => {
   const [first, second] = REVISIONS
   const broken = { ...first!, value: Buffer.from(first!.value!).fill(0xff, 5) }
   for (const rows of [[second!, first!], [first!, first!], [broken, second!], [broken]]) {
-    const receipt = await receiver.begin(messageAt(20))
+    const writer = await receiver.begin(messageAt(20))
     const receive = async (): Promise<void> => {
       for (const chunk of await chunksOf([...rows, ...appliedRows(index(20), 1)], CLUSTER, 20, 1))
-        await receipt!.write(chunk)
-      await receipt!.finish()
+        await writer!.write(chunk)
+      await writer!.finish()
     }
     await t.rejects(receive(), CorruptStore)
-    await receipt!.abort()
+    await writer!.abort()
     t.equal(directories.slots.size, 0)
   }
   t.same(stepped, [])
@@ -178,17 +178,17 @@ t.test('receives one snapshot at a time; an aborted one removes its store', asyn
 t.test('refuses and removes incomplete rows, and those of another cluster or index', async (t) => {
   const { receiver, directories, stepped } = setup()
   for (const chunks of [(await chunksAt(20)).slice(0, -1), await chunksAt(20, 6n as ClusterId), await chunksAt(21)]) {
-    const receipt = await receiver.begin(messageAt(20))
-    for (const chunk of chunks) await receipt!.write(chunk)
-    await t.rejects(receipt!.finish(), MalformedRows)
+    const writer = await receiver.begin(messageAt(20))
+    for (const chunk of chunks) await writer!.write(chunk)
+    await t.rejects(writer!.finish(), MalformedRows)
     t.equal(directories.slots.size, 0)
   }
   const withoutIndex = await receiver.begin(messageAt(20))
   for (const chunk of await chunksOf([], CLUSTER, 20, 1)) await withoutIndex!.write(chunk)
   await t.rejects(withoutIndex!.finish(), MalformedRows)
-  const receipt = await receiver.begin(messageAt(20))
-  await t.rejects(receipt!.write(Buffer.alloc(100)), SnapshotUnusable, 'no disk for a database of etcd')
-  await receipt!.abort()
+  const writer = await receiver.begin(messageAt(20))
+  await t.rejects(writer!.write(Buffer.alloc(100)), SnapshotUnusable, 'no disk for a database of etcd')
+  await writer!.abort()
   t.equal(directories.slots.size, 0)
   t.same(stepped, [])
 })
@@ -213,10 +213,10 @@ t.test('a store that the log may begin with is not replaced', async (t) => {
 
 t.test('removes a store whose snapshot the log has overtaken', async (t) => {
   const { directories, installation, receiver, state } = setup()
-  const receipt = await receiver.begin(messageAt(20))
-  for (const chunk of await chunksAt(20)) await receipt!.write(chunk)
+  const writer = await receiver.begin(messageAt(20))
+  for (const chunk of await chunksAt(20)) await writer!.write(chunk)
   state.committed = 25
-  await receipt!.finish()
+  await writer!.finish()
   t.equal(directories.slots.size, 0)
   t.equal(installation.stage, 'idle')
 })
@@ -235,13 +235,13 @@ t.test('waits until the unused slot is free', async (t) => {
 
 t.test('close ends a transfer and keeps the rows for the next start', async (t) => {
   const { directories, receiver } = setup()
-  const receipt = await receiver.begin(messageAt(20))
+  const writer = await receiver.begin(messageAt(20))
   const [chunk] = await chunksAt(20)
-  await receipt!.write(chunk!)
+  await writer!.write(chunk!)
   await receiver.close()
   t.equal(directories.steps.at(-1), 'close store.next')
-  await rejects(t, receipt!.write(chunk!), { message: 'the member is closing' })
-  await receipt!.abort()
+  await rejects(t, writer!.write(chunk!), { message: 'the member is closing' })
+  await writer!.abort()
   t.equal(directories.slots.size, 1)
   t.equal(await receiver.begin(messageAt(30)), undefined)
   await rejects(t, receiver.take(pointAt(20)), { message: 'the member is closing' })
@@ -271,7 +271,7 @@ t.test("a snapshot whose key index does not fit beside the member's own arrives 
     check: ({ index }) => index.size < KEYS / 2,
   })
   await receive(42)
-  const { backend, restored } = await receiver.take(pointAt(42))
-  t.equal(restored, undefined)
+  const { backend, rebuilder } = await receiver.take(pointAt(42))
+  t.equal(rebuilder, undefined)
   t.equal((await openStore(backend)).indexedKeys, KEYS)
 })

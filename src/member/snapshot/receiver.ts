@@ -48,7 +48,7 @@ export class PeerSnapshotReceiver {
   /** Complete store; set while the installation waits for the log. */
   #received: Received | undefined
   #progress = { peer: NO_MEMBER, doneBytes: 0, sizeBytes: 0 }
-  #arriving: SnapshotStoreWriter | undefined
+  #storeWriter: SnapshotStoreWriter | undefined
   /** The latest disk operation, which `close` waits for. Never rejects. */
   #lastStep: Promise<unknown> = Promise.resolve()
   #closed = false
@@ -58,7 +58,7 @@ export class PeerSnapshotReceiver {
   }
 
   get progress(): TransferProgress | undefined {
-    return this.#arriving === undefined ? undefined : this.#progress
+    return this.#storeWriter === undefined ? undefined : this.#progress
   }
 
   /** Returns undefined when the snapshot is not needed, or cannot be received now. */
@@ -76,8 +76,8 @@ export class PeerSnapshotReceiver {
     installation.enter('receiving')
     this.#progress = { peer: message.from, doneBytes: 0, sizeBytes }
     try {
-      const arriving = await this.#step(this.#begin())
-      return this.#receipt(arriving, message, { index: at.index, term: at.term })
+      const storeWriter = await this.#step(this.#begin())
+      return this.#writerFor(storeWriter, message, { index: at.index, term: at.term })
     } catch (error) {
       installation.enter('idle')
       throw error
@@ -105,19 +105,19 @@ export class PeerSnapshotReceiver {
    */
   async close(): Promise<void> {
     this.#closed = true
-    this.#arriving?.interrupt()
+    this.#storeWriter?.interrupt()
     await this.#lastStep
-    await this.#arriving?.close()
+    await this.#storeWriter?.close()
     await this.#received?.store.backend.close()
   }
 
   async #begin(): Promise<SnapshotStoreWriter> {
     const { directories, logger, freeSlot, receiveDatabase, space, indexes = unlimitedIndexes(logger) } = this.#options
     const directory = await freeSlot()
-    const claim = await space?.begin()
+    const checkSpace = await space?.begin()
     const build = await StoreBuild.begin(directories, directory, indexes)
-    this.#arriving = new SnapshotStoreWriter(build, receiveDatabase, claim)
-    return this.#arriving
+    this.#storeWriter = new SnapshotStoreWriter(build, receiveDatabase, checkSpace)
+    return this.#storeWriter
   }
 
   async #drop(store: ReceivedStore): Promise<void> {
@@ -126,16 +126,16 @@ export class PeerSnapshotReceiver {
     await discardStore(this.#options.directories, store)
   }
 
-  #receipt(arriving: SnapshotStoreWriter, message: raftpb.Message, point: AppliedPoint): IncomingSnapshotWriter {
+  #writerFor(storeWriter: SnapshotStoreWriter, message: raftpb.Message, point: AppliedPoint): IncomingSnapshotWriter {
     const { clusterId, driver, installation, onReceived } = this.#options
     let isOver = false
     const abort = async (): Promise<void> => {
       if (isOver || this.#closed) return
       isOver = true
       try {
-        await this.#step(arriving.abort())
+        await this.#step(storeWriter.abort())
       } finally {
-        this.#arriving = undefined
+        this.#storeWriter = undefined
         installation.enter('idle')
       }
     }
@@ -143,12 +143,12 @@ export class PeerSnapshotReceiver {
       write: async (chunk) => {
         if (this.#closed) throw closing()
         this.#progress.doneBytes += chunk.length
-        await this.#step(arriving.add(chunk))
+        await this.#step(storeWriter.add(chunk))
       },
       finish: async () => {
         let store: ReceivedStore
         try {
-          store = await this.#step(arriving.finish(clusterId, point, message.snapshot!))
+          store = await this.#step(storeWriter.finish(clusterId, point, message.snapshot!))
           if (onReceived !== undefined && !this.#closed) await this.#step(onReceived(store.backend, point))
         } catch (error) {
           await abort()
@@ -156,7 +156,7 @@ export class PeerSnapshotReceiver {
         }
         if (this.#closed) throw closing()
         isOver = true
-        this.#arriving = undefined
+        this.#storeWriter = undefined
         this.#received = { point, store }
         installation.enter('waiting-for-log')
         driver.step([message])

@@ -32,13 +32,13 @@ export class SnapshotUnusable extends Error {
 export class SnapshotStoreWriter {
   readonly #build: StoreBuild
   readonly #receiveDatabase: ReceiveDatabase | undefined
-  readonly #claim: CheckChunkSpace | undefined
+  readonly #checkSpace: CheckChunkSpace | undefined
   #database: IncomingDatabaseFile | undefined
   #hasBegun = false
   #isOver = false
 
-  constructor(build: StoreBuild, receiveDatabase: ReceiveDatabase | undefined, claim?: CheckChunkSpace) {
-    this.#claim = claim
+  constructor(build: StoreBuild, receiveDatabase: ReceiveDatabase | undefined, checkSpace?: CheckChunkSpace) {
+    this.#checkSpace = checkSpace
     this.#build = build
     this.#receiveDatabase = receiveDatabase
   }
@@ -54,7 +54,7 @@ export class SnapshotStoreWriter {
       this.#database = await this.#receiveDatabase()
     }
     this.#hasBegun = true
-    await this.#claim?.(chunk.length, this.#build.waitingBytes)
+    await this.#checkSpace?.(chunk.length, this.#build.waitingBytes)
     await (this.#database ?? this.#build).add(chunk)
   }
 
@@ -67,7 +67,7 @@ export class SnapshotStoreWriter {
       const rows = await this.#database.rows(snapshot)
       for await (const chunk of encodeRows(rows, { clusterId, ...point })) {
         if (this.#isOver) throw new SnapshotUnusable('the member is closing')
-        await this.#claim?.(chunk.length, this.#build.waitingBytes)
+        await this.#checkSpace?.(chunk.length, this.#build.waitingBytes)
         await this.#build.add(chunk)
       }
     }

@@ -27,7 +27,7 @@ const BATCH_ROWS = 2000
 /** A complete store that the member does not use yet. */
 export interface ReceivedStore extends OpenStore {
   /** Key index of the new store; undefined if it did not fit into memory beside the index in use. */
-  readonly restored: IndexRebuilder | undefined
+  readonly rebuilder: IndexRebuilder | undefined
 }
 
 /** Makes the key index of an arriving store, within the member's memory. */
@@ -37,7 +37,7 @@ export interface IndexBuilder {
    * Called after each chunk. Returns false if the new index fits into memory only after the one in use is freed.
    * @throws Error when the index does not fit in any case
    */
-  check(restore: IndexRebuilder): boolean
+  check(rebuilder: IndexRebuilder): boolean
 }
 
 /** Builds indexes of any size. */
@@ -58,15 +58,15 @@ export class StoreBuild {
   #arenaBytes = 0
   #batch: BackendRow[] = []
   readonly #indexes: IndexBuilder
-  #restore: IndexRebuilder | undefined
-  /** Rows of the current chunk for `#restore`. */
+  #rebuilder: IndexRebuilder | undefined
+  /** Rows of the current chunk for `#rebuilder`. */
   #revisions: BackendSlice[number][] = []
 
   private constructor(directories: BackendDirectories, store: OpenStore, indexes: IndexBuilder) {
     this.#directories = directories
     this.#store = store
     this.#indexes = indexes
-    this.#restore = indexes.begin(store.backend)
+    this.#rebuilder = indexes.begin(store.backend)
   }
 
   /** Builds in `directory`, which is emptied first. */
@@ -90,9 +90,9 @@ export class StoreBuild {
    */
   async add(chunk: Uint8Array): Promise<void> {
     this.#reader.push(chunk)
-    this.#restore?.add(this.#revisions)
+    this.#rebuilder?.add(this.#revisions)
     this.#revisions = []
-    if (this.#restore !== undefined && !this.#indexes.check(this.#restore)) this.#restore = undefined
+    if (this.#rebuilder !== undefined && !this.#indexes.check(this.#rebuilder)) this.#rebuilder = undefined
     if (this.#arenaBytes >= BATCH_BYTES || this.#batch.length >= BATCH_ROWS) await this.#write()
   }
 
@@ -103,7 +103,7 @@ export class StoreBuild {
    */
   async finish(clusterId: ClusterId, point: AppliedPoint): Promise<ReceivedStore> {
     this.#reader.finish()
-    this.#restore?.end()
+    this.#rebuilder?.end()
     await this.#write()
     const { header } = this.#reader
     const { backend, directory } = this.#store
@@ -117,7 +117,7 @@ export class StoreBuild {
     // Sync now: unlike ordinary writes, these rows cannot be replayed from the WAL after a crash.
     await backend.sync()
     await this.#directories.sync(directory)
-    return { ...this.#store, restored: this.#restore }
+    return { ...this.#store, rebuilder: this.#rebuilder }
   }
 
   /** Removes the store. */

@@ -34,11 +34,11 @@ export interface LoadOptions {
   readonly onFatal: (error: Error) => void
 }
 
-/** Loads the state. If the caller has already built the key index of this backend, it passes that as `restored`. */
+/** Loads the state. If the caller has already built the key index of this backend, it passes that as `rebuilder`. */
 export async function loadState(
   backend: Backend,
   options: LoadOptions,
-  restored?: IndexRebuilder,
+  rebuilder?: IndexRebuilder,
 ): Promise<LoadedState> {
   const { clock, logger, metrics } = options
   const rows = new RowBuffer()
@@ -76,7 +76,7 @@ export async function loadState(
       }
     },
   }
-  const store = await Store.open(backend, storeOptions, restored)
+  const store = await Store.open(backend, storeOptions, rebuilder)
   const applied = readAppliedPoint((key) => backend.get('meta', key)) ?? { index: NO_INDEX, term: NO_TERM }
   return { applied, rows, store, lessor, alarms, membership, authStore }
 }

@@ -95,7 +95,7 @@ class OwnGrpcServer implements GrpcServer {
   }
 
   get outputBytes(): number {
-    return this.#batcher.output.bytes
+    return this.#batcher.budget.bytes
   }
 
   get queuedBytes(): number {
@@ -170,9 +170,9 @@ class OwnGrpcServer implements GrpcServer {
 
   #checkAll(): void {
     const nowMs = this.#options.clock.monotonicMs()
-    this.#batcher.output.callWaiting()
+    this.#batcher.budget.callWaiting()
     this.#raisedWindows.check()
-    const isShort = this.#batcher.output.isShort
+    const isShort = this.#batcher.budget.isShort
     for (const connection of [...this.#connections]) connection.check(nowMs, isShort)
   }
 }

@@ -111,7 +111,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     this.lastReceivedMs = clock.monotonicMs()
     this.#output = new Output(socket, options.batcher, clock, () => this.#onOutputTaken())
     this.control = new ControlFrames(this.#output, () => this.onQueued())
-    this.sender = new Sender(this.#output, this, options.batcher.output)
+    this.sender = new Sender(this.#output, this, options.batcher.budget)
     this.sender.reservedBytes = HTTP2_LIMITS.reservedWindowBytes
     this.#receiver = new Receiver(this, clock, options.concurrentStreamsMax)
     const firstWindowBytes = options.firstWindowBytes ?? HTTP2_LIMITS.streamWindowBytes
@@ -127,7 +127,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     socket.on('close', () => this.#onSocketClosed())
     // A half-closed connection is useless in HTTP/2: the client no longer reads responses.
     socket.on('end', () => socket.destroy())
-    this.#batcher.arrivals.listen(socket, (chunk) => this.#onArrived(chunk))
+    this.#batcher.readBuffers.listen(socket, (chunk) => this.#onArrived(chunk))
     if (socket.destroyed) this.#clock.soon(() => this.#onSocketClosed())
   }
 
@@ -386,7 +386,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
       this.#sliceDue = true
       this.#batcher.slices.add(this.#largeSteps())
     }
-    if (sender.isStarved) this.#batcher.output.wait(this)
+    if (sender.isStarved) this.#batcher.budget.wait(this)
     this.#owner.onWritten?.()
     this.#balanceReading()
     const isLeft = this.#isLeaving && this.streams.size === 0 && this.#receiver.streamIdLimit !== STREAM_ID_MAX
@@ -489,7 +489,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     this.#isEnding = true
     this.#receiver.stop()
     this.#output.close()
-    this.#batcher.output.forget(this)
+    this.#batcher.budget.forget(this)
     this.#onPong = undefined
     this.#loseStreams()
   }

@@ -123,7 +123,7 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
       for (const stream of this.#streams()) this.#forget(stream)
       this.#owner.onClosed(this.#error)
     })
-    this.#batcher.arrivals.listen(socket, (chunk) => {
+    this.#batcher.readBuffers.listen(socket, (chunk) => {
       if (this.reads++ === 0 && chunk.toString('latin1', 0, 7) === 'HTTP/1.') {
         socket.destroy(new ProtocolError(ONLY_HTTP1))
         return

@@ -37,8 +37,8 @@ interface BatchMember {
 export class IoBatcher {
   /** Task queue for work on large messages. It runs after small messages have been written. */
   readonly slices: TaskQueue
-  readonly output: ResponseMemoryBudget
-  readonly arrivals = new SharedReadBuffers()
+  readonly budget: ResponseMemoryBudget
+  readonly readBuffers = new SharedReadBuffers()
   readonly #clock: Clock
   readonly #scheduler: Scheduler
   readonly #reading: TaskQueue
@@ -56,8 +56,8 @@ export class IoBatcher {
   readonly #run = (): void => this.#endTurn()
 
   /** With `alwaysGathers`, output waits for the end of the turn even when few connections have some. */
-  constructor(clock: Clock, output = new ResponseMemoryBudget(), alwaysGathers = false) {
-    this.output = output
+  constructor(clock: Clock, budget = new ResponseMemoryBudget(), alwaysGathers = false) {
+    this.budget = budget
     this.#clock = clock
     this.#alwaysGathers = alwaysGathers
     this.#scheduler = schedulerOf(clock)

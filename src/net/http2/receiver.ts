@@ -47,7 +47,7 @@ export class Receiver implements FrameSink {
   readonly #streamsMax: number
   readonly #reader: FrameReader
   readonly #decoder = new HpackDecoder(HTTP2_LIMITS.headerTableBytes, HTTP2_LIMITS.headerListBytes)
-  readonly #requests = new HeaderBlockCache<Http2Request>()
+  readonly #headerCache = new HeaderBlockCache<Http2Request>()
   readonly #closedStreams = new ClosedStreams()
   readonly #guard: FloodGuard
   readonly #openedMs: number
@@ -271,7 +271,7 @@ export class Receiver implements FrameSink {
     const isMalformed = (flags & BAD_PADDING) !== 0
     if (id > this.lastStreamId) {
       const request =
-        this.#requests.get(this.#decoder.generation, bytes, start, end) ?? this.#request(bytes, start, end)
+        this.#headerCache.get(this.#decoder.generation, bytes, start, end) ?? this.#request(bytes, start, end)
       if (request === undefined) return
       this.lastStreamId = id
       if (id <= this.streamIdLimit) this.#open(id, ended, isMalformed ? Http2Error.protocolError : request)
@@ -306,7 +306,7 @@ export class Receiver implements FrameSink {
     const request = Http2Request.parse(fields)
     if (typeof request === 'string') return Http2Error.protocolError
     // Cache the block only if it left the table unchanged: otherwise it has to be decoded again.
-    if (this.#decoder.generation === generation) this.#requests.add(generation, bytes, start, end, request)
+    if (this.#decoder.generation === generation) this.#headerCache.add(generation, bytes, start, end, request)
     return request
   }
 

@@ -40,7 +40,7 @@ export class Sender implements SourceWriter {
   idleChecks = 0
   readonly #output: Output
   readonly #owner: SenderOwner
-  readonly #total: ResponseMemoryBudget
+  readonly #budget: ResponseMemoryBudget
   readonly #encoder = new HpackEncoder()
   readonly #order = new SendOrder()
   #window = INITIAL_WINDOW_BYTES
@@ -65,8 +65,8 @@ export class Sender implements SourceWriter {
   /** The stream that holds the most bytes, as of the last search. */
   #largest: Http2Stream | undefined
 
-  constructor(output: Output, owner: SenderOwner, total = new ResponseMemoryBudget()) {
-    this.#total = total
+  constructor(output: Output, owner: SenderOwner, budget = new ResponseMemoryBudget()) {
+    this.#budget = budget
     this.#output = output
     this.#owner = owner
   }
@@ -100,7 +100,7 @@ export class Sender implements SourceWriter {
    * must not block other calls on the connection. Searches `streams` only when the largest one has ended.
    */
   isFull(streams: Iterable<Http2Stream>): boolean {
-    if (this.#admittedBytes > HTTP2_LIMITS.queuedShortBytes && this.#total.isShort) return true
+    if (this.#admittedBytes > HTTP2_LIMITS.queuedShortBytes && this.#budget.isShort) return true
     if (this.#heldBytes <= HTTP2_LIMITS.queuedBytes) return false
     if (heldAt(this.#largest) === 0) for (const stream of streams) this.#noteHeld(stream)
     return this.#heldBytes - heldAt(this.#largest) > HTTP2_LIMITS.queuedBytes
@@ -213,7 +213,7 @@ export class Sender implements SourceWriter {
       },
       Uint8Array.from(prefix),
     )
-    reader.isDeferred = !source.isInMemory && this.#total.isShort
+    reader.isDeferred = !source.isInMemory && this.#budget.isShort
     queue.push(reader)
     this.#count(stream, queue)
     this.#makeReady(stream)
@@ -291,19 +291,19 @@ export class Sender implements SourceWriter {
   /** Reports whether a response other than a watch's may be pulled, even if watches have used up the memory. */
   #mayPullRead(): boolean {
     if (!this.#order.hasStarvedRead || this.#readBytes > 0) return false
-    return this.#total.areReadsBelowFloor || (this.#pulls === 0 && !this.#total.stopsPulls)
+    return this.#budget.areReadsBelowFloor || (this.#pulls === 0 && !this.#budget.stopsPulls)
   }
 
   #mayPullAny(): boolean {
     // Above `shareBytes` (response-memory-budget.ts), only a connection with no pulled bytes may pull, up to the
     // server's limit. So clients that read nothing do not block the others.
-    if (this.#total.isShareUsed) return this.#pulledBytes === 0 && this.#pulls === 0 && !this.#total.stopsPulls
+    if (this.#budget.isShareUsed) return this.#pulledBytes === 0 && this.#pulls === 0 && !this.#budget.stopsPulls
     return this.#pulledBytes < HTTP2_LIMITS.pulledBytes
   }
 
   /** Whether a large response cannot be produced because the server's memory for responses is used up. */
   get isStarved(): boolean {
-    return this.#order.wantsPull && this.#total.stopsPulls
+    return this.#order.wantsPull && this.#budget.stopsPulls
   }
 
   /** Lets the next large response produce more bytes. Returns false if none may, or if it needs another turn. */
@@ -376,7 +376,7 @@ export class Sender implements SourceWriter {
     if (!stream.isWatch) this.#readBytes += pulledBytes - queue.countedPulledBytes
     this.#sourceCount += sourceCount - queue.countedSources
     queue.countedSources = sourceCount
-    this.#total.add(pulledBytes - queue.countedPulledBytes, heldBytes - queue.countedHeldBytes, !stream.isWatch)
+    this.#budget.add(pulledBytes - queue.countedPulledBytes, heldBytes - queue.countedHeldBytes, !stream.isWatch)
     queue.countedHeldBytes = heldBytes
     queue.countedPulledBytes = pulledBytes
     this.#noteHeld(stream)

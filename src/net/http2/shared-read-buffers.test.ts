@@ -38,11 +38,11 @@ t.test('small chunks share their memory and stay unchanged', async (t) => {
 })
 
 t.test('reads two sockets at once, more than fits into the memory', async (t) => {
-  const arrivals = new SharedReadBuffers()
+  const readBuffers = new SharedReadBuffers()
   const ends = [await pair(t), await pair(t)]
   const received = ends.map(({ accepted }) => {
     const chunks: Buffer[] = []
-    arrivals.listen(accepted, (chunk) => chunks.push(chunk))
+    readBuffers.listen(accepted, (chunk) => chunks.push(chunk))
     return chunks
   })
   const sent = ends.map((_, i) => Buffer.alloc(1_000_000, `of socket ${i}, `))

@@ -49,14 +49,14 @@ export class AdmittedStreams implements ClusterView {
   /** Streams without a finished handshake. */
   readonly #nameless = new Set<AcceptedStream>()
   readonly #streams = new Map<MemberId, Set<AcceptedStream>>()
-  readonly #complaints: ThrottledWarnings
+  readonly #warnings: ThrottledWarnings
   isReady = false
   #isClosed = false
 
   constructor(context: PeerContext, members: ListedMembers) {
     this.#context = context
     this.#members = members
-    this.#complaints = new ThrottledWarnings(context)
+    this.#warnings = new ThrottledWarnings(context)
   }
 
   /** Adds a new stream. False when too many are waiting for their handshake. */
@@ -166,6 +166,6 @@ export class AdmittedStreams implements ClusterView {
     if (code === PeerCode.NOT_READY || hello.lane === Lane.LANE_PROBE) return
     if (code === PeerCode.ORIGIN_MISMATCH) return this.#members.onOtherOrigin(hello.fromId, hello)
     const [message, fields] = refusalLog(code, this.#context.options, hello)
-    this.#complaints.warn(`${code} ${hello.fromId}`, message, fields)
+    this.#warnings.warn(`${code} ${hello.fromId}`, message, fields)
   }
 }

@@ -105,9 +105,9 @@ export class PeerContext {
     return delayMs * (0.8 + (0.4 * this.options.random.below(1000)) / 1000)
   }
 
-  /** Tells whether a member that understands the `known` kinds of log entries can apply this cluster's log. */
-  isEnough(known: SupportedEntryKinds): boolean {
-    return this.options.isEnough?.(known) ?? true
+  /** Tells whether a member that understands `entryKinds` can apply this cluster's log. */
+  isEnough(entryKinds: SupportedEntryKinds): boolean {
+    return this.options.isEnough?.(entryKinds) ?? true
   }
 
   logBufferFull({ type, from }: raftpb.Message, to: MemberId, isActive: boolean): void {

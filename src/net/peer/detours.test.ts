@@ -71,7 +71,7 @@ async function oneWay(t: Test, ofA: Overrides = {}, ofB: Overrides = {}) {
   return { a, b, gate }
 }
 
-const linkOf = (member: TestMember): LinkReport => member.network.survey!.links()[0]!
+const linkOf = (member: TestMember): LinkReport => member.network.linkInspector!.links()[0]!
 
 /** Sends heartbeats until one arrives. */
 const travels = (from: TestMember, to: TestMember): Promise<void> => {
@@ -223,7 +223,7 @@ for (const how of ['by a probe', 'by refusals'] as const) {
     await connected(original, b)
     const copy = await start(t, 1, { random: seededRandom(77), ...(how === 'by refusals' && { clock }) })
     if (how === 'by a probe') {
-      const occupants = [original, copy, b].map(({ url }) => copy.network.survey!.occupantOf(url))
+      const occupants = [original, copy, b].map(({ url }) => copy.network.linkInspector!.occupantOf(url))
       t.same(await Promise.all(occupants), ['twin', 'self', 'member'])
     }
     copy.network.setPeers([{ id: b.id, urls: [b.url] }], [])

@@ -96,8 +96,8 @@ for (const [what, react] of Object.entries(REACTIONS)) {
     link()
     await connected(a, b)
     matches(t, await a.network.query(b.id, methods.version, REQUEST, FAR_MS), { hasAccounts: true })
-    t.equal(await a.network.survey!.occupantOf(endpoint.urls[0]!), 'member')
-    matches(t, a.network.survey!.links(), [{ works: true, dialError: '', detour: '' }])
+    t.equal(await a.network.linkInspector!.occupantOf(endpoint.urls[0]!), 'member')
+    matches(t, a.network.linkInspector!.links(), [{ works: true, dialError: '', detour: '' }])
   })
 }
 
@@ -111,7 +111,7 @@ t.test('a lane uses the tunnel after a proxy has buffered its call', async (t) =
     return a.network.activeSinceMs(b.id) !== undefined
   })
   await connected(a, b)
-  matches(t, a.network.survey!.links(), [{ works: true, dialError: '' }])
+  matches(t, a.network.linkInspector!.links(), [{ works: true, dialError: '' }])
 })
 
 t.test('a link leaves the tunnel if the proxy failed only because its member was down', async (t) => {

@@ -117,7 +117,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   #wasUncarried = false
   #wasSilent = false
   /** Kinds of entries known to the member at the other end, as far as it has reported them. */
-  #known: SupportedEntryKinds = { hasAccounts: false, hasDowngrades: false }
+  #entryKinds: SupportedEntryKinds = { hasAccounts: false, hasDowngrades: false }
   /** The stream for which a `#queryRelease` is in progress; prevents a second query. */
   #queried: DialedCall<quoratepeer.LaneReply> | undefined
 
@@ -248,7 +248,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
       const { readTimeoutMs, writeTimeoutMs } = this.#context
       const isStuck = this.#call?.isWritable === false && nowMs - this.#writtenMs > writeTimeoutMs
       // The cluster may have begun to use authentication or downgrades since the lane opened. Check the member again.
-      if (!this.#context.isEnough(this.#known)) void this.#queryRelease()
+      if (!this.#context.isEnough(this.#entryKinds)) void this.#queryRelease()
       if (nowMs - this.#heardMs > readTimeoutMs) this.#fail('no answer', PEER_LIMITS.redialMs)
       else if (isStuck) this.#fail('the connection takes nothing', PEER_LIMITS.redialMs)
       else if (nowMs - this.#pingSentMs >= PEER_LIMITS.pingMs) {
@@ -350,13 +350,13 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     const call = this.#call
     if (this.#queried === call) return
     this.#queried = call
-    const known = await this.#owner.queryRelease().catch(() => undefined)
+    const entryKinds = await this.#owner.queryRelease().catch(() => undefined)
     if (this.#queried === call) this.#queried = undefined
     if (this.#call !== call) return
-    if (known !== undefined && !this.#context.isEnough(known)) this.#keepAway()
-    else if (this.#state === 'open') this.#known = known ?? this.#known
-    else if (known === undefined) this.#fail('the member does not report its release', PEER_LIMITS.redialMs)
-    else this.#open(known, creditBytes)
+    if (entryKinds !== undefined && !this.#context.isEnough(entryKinds)) this.#keepAway()
+    else if (this.#state === 'open') this.#entryKinds = entryKinds ?? this.#entryKinds
+    else if (entryKinds === undefined) this.#fail('the member does not report its release', PEER_LIMITS.redialMs)
+    else this.#open(entryKinds, creditBytes)
   }
 
   #keepAway(): void {
@@ -370,10 +370,10 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     this.#hooks.onTooOld(this.#owner.id)
   }
 
-  #open(known: SupportedEntryKinds, creditBytes: number): void {
+  #open(entryKinds: SupportedEntryKinds, creditBytes: number): void {
     const { options } = this.#context
     this.#state = 'open'
-    this.#known = known
+    this.#entryKinds = entryKinds
     this.#creditBytes = creditBytes
     this.#seq = 0
     this.#pingSentMs = this.#heardMs

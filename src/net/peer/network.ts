@@ -50,10 +50,10 @@ export const createPeerNetwork = (options: PeerNetworkOptions): RaftNetwork =>
 
 export class GrpcPeerNetwork implements RaftNetwork, LinkInspector, NetworkHooks, ListedMembers, LinkOwner {
   readonly services: readonly Service[]
-  readonly survey: LinkInspector = this
+  readonly linkInspector: LinkInspector = this
   readonly #context: PeerContext
   readonly #inbox: Inbox
-  readonly #complaints: ThrottledWarnings
+  readonly #warnings: ThrottledWarnings
   readonly #admitted: AdmittedStreams
   readonly #peers = new Map<MemberId, Peer>()
   #removed: ReadonlySet<MemberId> = new Set()
@@ -68,7 +68,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkInspector, NetworkHooks
   constructor(context: PeerContext) {
     const { options } = context
     this.#context = context
-    this.#complaints = new ThrottledWarnings(context)
+    this.#warnings = new ThrottledWarnings(context)
     this.#driver = new LinkDriver(context, this)
     this.#snapshots = new IncomingSnapshots(context)
     this.#inbox = new Inbox(options.memberId, options.clock)
@@ -105,7 +105,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkInspector, NetworkHooks
     for (const peer of this.#peers.values()) {
       if (!peer.refuses(frameBytes)) continue
       const isOld = peer.frameBytesMax < PEER_LIMITS.frameBytes
-      this.#complaints.warn(`${peer.id} frame`, 'refused a write that is too large for another member', {
+      this.#warnings.warn(`${peer.id} frame`, 'refused a write that is too large for another member', {
         'remote-peer-id': hexId(peer.id),
         'request-bytes': entryBytes,
         'limit-bytes': peer.frameBytesMax - PEER_LIMITS.frameOverheadBytes,
@@ -128,11 +128,11 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkInspector, NetworkHooks
   }
 
   failsOverFast(id: MemberId): boolean {
-    return this.#peers.get(id)?.presence.failsOverFast !== false
+    return this.#peers.get(id)?.liveness.failsOverFast !== false
   }
 
   rankOf(id: MemberId): LeadershipRank | undefined {
-    return this.#peers.get(id)?.presence.rank
+    return this.#peers.get(id)?.liveness.rank
   }
 
   activeSinceMs(id: MemberId): number | undefined {
@@ -270,7 +270,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkInspector, NetworkHooks
 
   onUnheard(id: MemberId): void {
     const peer = this.#peers.get(id)
-    if (peer?.isStranger !== true) return peer?.presence.check()
+    if (peer?.isStranger !== true) return peer?.liveness.check()
     this.#peers.delete(id)
     peer.stop()
   }
@@ -281,7 +281,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkInspector, NetworkHooks
       this.#receiver?.onHandshake?.(hello.fromId, hello.toPast === Past.PAST_SERVED)
     if (peer === undefined) return
     peer.frameBytesMax = Math.min(hello.maxFrameBytes, PEER_LIMITS.frameBytes)
-    peer.presence.onMet(hello)
+    peer.liveness.onMet(hello)
     peer.start()
   }
 
@@ -332,7 +332,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkInspector, NetworkHooks
     const origin = parseOrigin(history.origin)
     const peer = this.#peers.get(id)
     if (peer !== undefined) peer.otherOrigin = origin
-    this.#complaints.warn(`${id} ${origin}`, 'refused a member whose data has a different origin', {
+    this.#warnings.warn(`${id} ${origin}`, 'refused a member whose data has a different origin', {
       'local-member-id': hexId(options.memberId),
       'remote-peer-id': hexId(id),
       error: `this member ${originText(options.origin)}, but that one ${originText(origin)}`,

@@ -16,8 +16,8 @@ const pair = async (
   cluster = { hasAccounts: true },
 ) => {
   let queryCount = 0
-  const isEnough = (known: SupportedEntryKinds): boolean =>
-    !cluster.hasAccounts || (known instanceof VersionResponse && known.hasAccounts)
+  const isEnough = (entryKinds: SupportedEntryKinds): boolean =>
+    !cluster.hasAccounts || (entryKinds instanceof VersionResponse && entryKinds.hasAccounts)
   const handle = (_request: unknown, call: UnaryCall<quoratepeer.VersionResponse>): void => {
     queryCount++
     call.respond(Object.assign(new VersionResponse(), knowledge))

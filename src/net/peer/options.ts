@@ -110,10 +110,10 @@ export interface PeerNetworkOptions {
   /** Returns the TLS options for an HTTPS request to an etcd member. Called for every request. */
   readonly requestOptions?: (() => RequestOptions) | undefined
   /**
-   * Tells whether a member that understands the `known` kinds of log entries can apply this cluster's log. Default:
+   * Tells whether a member that understands `entryKinds` can apply this cluster's log. Default:
    * true.
    */
-  readonly isEnough?: (known: SupportedEntryKinds) => boolean
+  readonly isEnough?: (entryKinds: SupportedEntryKinds) => boolean
   /**
    * Called when another member announces that it proposes a traced request. `request` is read-only, and may share
    * memory with other received data.
@@ -140,7 +140,7 @@ export interface RaftNetwork extends PeerNetwork<raftpb.Message> {
   /** Bytes of Raft messages that are queued for sending, on all lanes. */
   readonly queuedBytes?: number
   /** State of the links; undefined in networks without peer ports. */
-  readonly survey?: LinkInspector
+  readonly linkInspector?: LinkInspector
   /**
    * Starts dialling, and delivering messages to `receiver`. Called once. `server` is the gRPC server that serves
    * `services`. If it is given, this member calls back members that cannot dial it (callback.ts).

@@ -4,28 +4,28 @@ import { PeerLiveness } from './peer-liveness.js'
 
 const setup = () => {
   const state = { isHeard: true, reports: 0 }
-  const presence = new PeerLiveness(memberId(2n), { hears: () => state.isHeard, onGone: () => void state.reports++ })
-  presence.onMet({ incarnationId: 7n, failsOverFast: true, leaderPriority: 0, electionMs: 0 })
-  return { state, presence }
+  const liveness = new PeerLiveness(memberId(2n), { hears: () => state.isHeard, onGone: () => void state.reports++ })
+  liveness.onMet({ incarnationId: 7n, failsOverFast: true, leaderPriority: 0, electionMs: 0 })
+  return { state, liveness }
 }
 
 t.test('gone needs both: ended streams and a refused dial, in either order', async (t) => {
-  const { state, presence } = setup()
-  presence.onDialFailed(false)
+  const { state, liveness } = setup()
+  liveness.onDialFailed(false)
   t.equal(state.reports, 0, 'a firewall in one direction')
   state.isHeard = false
-  presence.check()
+  liveness.check()
   t.equal(state.reports, 1)
-  presence.onMet({ incarnationId: 7n, failsOverFast: true, leaderPriority: 0, electionMs: 0 })
-  presence.check()
-  presence.onDialFailed(true)
+  liveness.onMet({ incarnationId: 7n, failsOverFast: true, leaderPriority: 0, electionMs: 0 })
+  liveness.check()
+  liveness.onDialFailed(true)
   t.equal(state.reports, 1, 'reset connections, and silence')
-  presence.onDialFailed(false)
+  liveness.onDialFailed(false)
   t.equal(state.reports, 2)
 })
 
 t.test('another process proves the end of the first', async (t) => {
-  const { state, presence } = setup()
-  presence.onMet({ incarnationId: 8n, failsOverFast: false, leaderPriority: 0, electionMs: 0 })
-  t.same([state.reports, presence.failsOverFast], [1, false])
+  const { state, liveness } = setup()
+  liveness.onMet({ incarnationId: 8n, failsOverFast: false, leaderPriority: 0, electionMs: 0 })
+  t.same([state.reports, liveness.failsOverFast], [1, false])
 })

@@ -33,7 +33,7 @@ export class Peer implements LaneOwner, RoutesOwner {
   /** Largest frame that the member accepts, from its last hello. It stays known while the member is down. */
   frameBytesMax: number = PEER_LIMITS.frameBytes
   readonly queries: QueryLane
-  readonly presence: PeerLiveness
+  readonly liveness: PeerLiveness
   readonly #context: PeerContext
   readonly #hooks: NetworkHooks
   readonly #control: Lane
@@ -60,7 +60,7 @@ export class Peer implements LaneOwner, RoutesOwner {
     this.#control = new Lane(context, hooks, this, CONTROL_LANE)
     this.#append = new Lane(context, hooks, this, APPEND_LANE)
     this.queries = new QueryLane(context, id, () => this.routes)
-    this.presence = new PeerLiveness(id, hooks)
+    this.liveness = new PeerLiveness(id, hooks)
     this.#health = new LinkHealth(context, id)
     this.#probedMs = context.nowMs()
   }
@@ -245,7 +245,7 @@ export class Peer implements LaneOwner, RoutesOwner {
 
   onResponded(lane: Lane, route: Route, ack: quoratepeer.HelloAck): void {
     if (lane !== this.#control) return
-    this.presence.onMet(ack)
+    this.liveness.onMet(ack)
     this.#routes.onResponded(route)
     const nowMs = this.#context.nowMs()
     this.#duplicateSinceMs = ack.code === PeerCode.DUPLICATE_INCARNATION ? (this.#duplicateSinceMs ?? nowMs) : undefined
@@ -256,7 +256,7 @@ export class Peer implements LaneOwner, RoutesOwner {
 
   onFailed(lane: Lane, route: Route, reason: string, hasResponded: boolean): void {
     if (lane !== this.#control) return
-    if (!hasResponded) this.presence.onDialFailed(lane.wasSilent)
+    if (!hasResponded) this.liveness.onDialFailed(lane.wasSilent)
     // The link may still count as active, because a change of route redials without deactivating it.
     this.#health.deactivate(reason)
     if (!hasResponded) {

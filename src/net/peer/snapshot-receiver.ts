@@ -23,8 +23,8 @@ const { SnapshotCode, SnapshotReply } = quoratepeer
 interface Transfer {
   /** The sender's estimate of the size. */
   readonly expectedBytes?: number
-  /** Writes the snapshot's data to `receipt`, which stores it, and returns the number of bytes. */
-  copy(receipt: IncomingSnapshotWriter): Promise<number>
+  /** Writes the snapshot's data to `writer`, which stores it, and returns the number of bytes. */
+  copy(writer: IncomingSnapshotWriter): Promise<number>
 }
 
 /** State shared by all incoming snapshots of a server. */
@@ -41,7 +41,7 @@ export class IncomingSnapshots {
 
   /**
    * Saves the snapshot of `message`, with log lines and metrics, and returns its size.
-   * @throws TransferFailed, or the error of `transfer` or of the receipt
+   * @throws TransferFailed, or the error of `transfer` or of the writer
    */
   async save(message: raftpb.Message, transfer: Transfer): Promise<number> {
     const { logger, memberId } = this.#context.options
@@ -57,14 +57,14 @@ export class IncomingSnapshots {
     try {
       if (this.#active > PEER_LIMITS.snapshots)
         throw new TransferFailed(SnapshotCode.SNAPSHOT_BUSY, 'too many snapshots')
-      const receipt = await this.receiver?.beginSnapshot(message, transfer.expectedBytes)
-      if (receipt === undefined) throw new TransferFailed(SnapshotCode.SNAPSHOT_REFUSED, 'the snapshot is not wanted')
+      const writer = await this.receiver?.beginSnapshot(message, transfer.expectedBytes)
+      if (writer === undefined) throw new TransferFailed(SnapshotCode.SNAPSHOT_REFUSED, 'the snapshot is not wanted')
       logger.info('receiving database snapshot', fields)
-      const sizeBytes = await transfer.copy(receipt).catch(async (error: unknown) => {
-        await receipt.abort()
+      const sizeBytes = await transfer.copy(writer).catch(async (error: unknown) => {
+        await writer.abort()
         throw error
       })
-      await receipt.finish()
+      await writer.finish()
       logger.info('received and saved database snapshot', {
         ...fields,
         'incoming-snapshot-size-bytes': sizeBytes,
@@ -229,8 +229,8 @@ export class AcceptedSnapshot implements StreamHandler<quoratepeer.SnapshotFrame
     try {
       const sizeBytes = await this.#snapshots.save(message, {
         expectedBytes,
-        copy: async (receipt) => {
-          const sizeBytes = await this.#copy(receipt, transferId)
+        copy: async (writer) => {
+          const sizeBytes = await this.#copy(writer, transferId)
           if (this.#problem !== undefined) throw this.#problem
           return sizeBytes
         },
@@ -242,7 +242,7 @@ export class AcceptedSnapshot implements StreamHandler<quoratepeer.SnapshotFrame
   }
 
   /** Writes and verifies all chunks. */
-  async #copy(receipt: IncomingSnapshotWriter, transferId: bigint): Promise<number> {
+  async #copy(writer: IncomingSnapshotWriter, transferId: bigint): Promise<number> {
     const { snapshotWindowBytes: windowBytes, snapshotChunkBytes: maxChunkBytes } = PEER_LIMITS
     const accept = messageOf(quoratepeer.SnapshotAccept, {
       transferId,
@@ -261,7 +261,7 @@ export class AcceptedSnapshot implements StreamHandler<quoratepeer.SnapshotFrame
       }
       const { data } = step
       if (step.offset !== takenBytes || crc32c(data) !== step.crc) throw wrongHash()
-      await receipt.write(data)
+      await writer.write(data)
       takenBytes += data.length
       this.#queuedBytes -= costOf(step)
       this.#progressMs = this.#context.nowMs()

@@ -17,7 +17,7 @@ export interface TunnelTransport {
 }
 
 export class Tunnel extends Duplex {
-  #carrier: TunnelTransport | undefined
+  #transport: TunnelTransport | undefined
   #isBlocked = true
   #unsent: { readonly data: Uint8Array; readonly done: () => void } | undefined
 
@@ -37,8 +37,8 @@ export class Tunnel extends Duplex {
   }
 
   /** Starts sending; writes wait until then. */
-  attach(carrier: TunnelTransport): void {
-    this.#carrier = carrier
+  attach(transport: TunnelTransport): void {
+    this.#transport = transport
     this.onWritable()
   }
 
@@ -72,17 +72,17 @@ export class Tunnel extends Duplex {
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
     this.#unsent = undefined
-    this.#carrier?.close()
+    this.#transport?.close()
     done(error)
   }
 
   #send(): void {
-    while (this.#unsent !== undefined && this.#carrier !== undefined && !this.#isBlocked) {
+    while (this.#unsent !== undefined && this.#transport !== undefined && !this.#isBlocked) {
       const { data, done } = this.#unsent
-      const piece = data.subarray(0, this.#carrier.sendBytesMax)
+      const piece = data.subarray(0, this.#transport.sendBytesMax)
       const isLast = piece.length === data.length
       this.#unsent = isLast ? undefined : { data: data.subarray(piece.length), done }
-      this.#isBlocked = !this.#carrier.send(piece)
+      this.#isBlocked = !this.#transport.send(piece)
       if (isLast) done()
     }
   }

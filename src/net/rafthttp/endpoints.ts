@@ -37,7 +37,7 @@ export interface RaftStreamAcceptor {
 
 export interface EndpointParts {
   readonly context: PeerContext
-  readonly complaints: ThrottledWarnings
+  readonly warnings: ThrottledWarnings
   readonly snapshots: IncomingSnapshots
 }
 
@@ -203,7 +203,7 @@ class RaftRequest {
 
   #refuseHello(status: number, text: string, code: PeerCode, hello: quoratepeer.Hello): void {
     const [message, fields] = refusalLog(code, this.#parts.context.options, hello)
-    this.#parts.complaints.warn(`${code} ${hello.fromId}`, message, fields)
+    this.#parts.warnings.warn(`${code} ${hello.fromId}`, message, fields)
     this.refuse(status, text)
   }
 

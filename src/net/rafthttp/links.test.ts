@@ -122,7 +122,7 @@ t.test('quorate members keep their own protocol, also with releases that do not 
   await until(() => members.every(({ log }) => log.count(established) === 4))
   clock.tick(2 * ETCD_LINK_LIMITS.trialMs)
   // These dials get their responses after any trial of etcd's protocol.
-  for (const { network } of members) for (const { url } of members) await network.survey!.occupantOf(url)
+  for (const { network } of members) for (const { url } of members) await network.linkInspector!.occupantOf(url)
   for (const { network, log } of members) {
     t.notOk(members.some(({ id }) => network.isEtcd(id)))
     t.equal(log.count(established), 4)
@@ -266,11 +266,11 @@ t.test('a member that cannot be dialled changes from etcd to quorate', async (t)
   const stale = 'http://127.0.0.1:0'
   member.network.setPeers([{ id: etcd.id, urls: [stale] }], [])
   await etcd.listen(member, 'message')
-  const link = () => member.network.survey!.links()[0]!
+  const link = () => member.network.linkInspector!.links()[0]!
   await until(() => link().dialError !== '')
   matches(t, link(), { isEtcd: true, works: true })
-  t.equal(await member.network.survey!.occupantOf(etcd.url), 'etcd')
-  t.equal(await member.network.survey!.occupantOf(stale), 'nobody')
+  t.equal(await member.network.linkInspector!.occupantOf(etcd.url), 'etcd')
+  t.equal(await member.network.linkInspector!.occupantOf(stale), 'nobody')
 
   await etcd.close()
   const next = await startSwitched(2, { peerUrls: [stale] })

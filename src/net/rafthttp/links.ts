@@ -48,7 +48,7 @@ export class EtcdLinks implements PeerEvents, EndpointOwner, LinkOwner {
     this.#owner = owner
     this.#driver = new LinkDriver(context, this)
     this.#snapshots = new IncomingSnapshots(context)
-    this.#parts = { context, dialer: new Dialer(context), complaints: new ThrottledWarnings(context) }
+    this.#parts = { context, dialer: new Dialer(context), warnings: new ThrottledWarnings(context) }
   }
 
   open(receiver: PeerReceiver<raftpb.Message>): void {

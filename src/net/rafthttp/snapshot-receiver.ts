@@ -68,7 +68,7 @@ async function receive(
   body: RequestBody,
 ): Promise<UploadRefusal | undefined> {
   try {
-    const sizeBytes = await snapshots.save(message, { copy: (receipt) => copy(receipt, rest, body) })
+    const sizeBytes = await snapshots.save(message, { copy: (writer) => copy(writer, rest, body) })
     context.metrics.of(message.from).receivedBytes.inc(sizeBytes)
     return undefined
   } catch (error) {
@@ -76,11 +76,11 @@ async function receive(
   }
 }
 
-async function copy(receipt: IncomingSnapshotWriter, rest: Uint8Array, body: RequestBody): Promise<number> {
+async function copy(writer: IncomingSnapshotWriter, rest: Uint8Array, body: RequestBody): Promise<number> {
   let sizeBytes = 0
   for (let chunk: Uint8Array | undefined = rest; chunk !== undefined; chunk = await body.next()) {
     if (chunk.length === 0) continue
-    await receipt.write(chunk)
+    await writer.write(chunk)
     sizeBytes += chunk.length
   }
   return sizeBytes

@@ -42,7 +42,7 @@ export interface EtcdStreamOwner {
 export interface StreamReaderParts {
   readonly context: PeerContext
   readonly dialer: Dialer
-  readonly complaints: ThrottledWarnings
+  readonly warnings: ThrottledWarnings
 }
 
 export class EtcdStreamReader {
@@ -162,7 +162,7 @@ export class EtcdStreamReader {
   }
 
   #onRefused(response: IncomingMessage, text: string): void {
-    const { complaints, context } = this.#parts
+    const { warnings, context } = this.#parts
     const { statusCode = 0, headers } = response
     const isEtcd = speaksEtcd(response)
     const local = { 'local-member-id': hexId(context.options.memberId), 'remote-peer-id': hexId(this.#owner.id) }
@@ -171,7 +171,7 @@ export class EtcdStreamReader {
     if (isEtcd !== true) return
     const cluster = headers['x-etcd-cluster-id']
     if (statusCode === 410 && cluster === hexId(context.options.clusterId)) {
-      complaints.warn(`removed ${this.#owner.id}`, REMOVED_TEXT, local)
+      warnings.warn(`removed ${this.#owner.id}`, REMOVED_TEXT, local)
       this.#owner.onRemoved()
     } else if (statusCode === 412) {
       const message =
@@ -181,7 +181,7 @@ export class EtcdStreamReader {
             ? 'request sent was ignored by remote peer due to server version incompatibility'
             : 'request sent was ignored by remote peer'
       const fields = { ...local, 'remote-peer-cluster-id': cluster, error: text }
-      complaints.warn(`${text} ${this.#owner.id}`, message, fields)
+      warnings.warn(`${text} ${this.#owner.id}`, message, fields)
     }
   }
 

@@ -22,7 +22,7 @@ export const createPeerNetwork = (options: PeerNetworkOptions): RaftNetwork =>
   new SwitchedNetwork(new PeerContext(options))
 
 class SwitchedNetwork implements RaftNetwork, LinkInspector, LinksOwner {
-  readonly survey: LinkInspector = this
+  readonly linkInspector: LinkInspector = this
   readonly #context: PeerContext
   readonly #own: GrpcPeerNetwork
   readonly #etcd: EtcdLinks

@@ -77,7 +77,7 @@ export type ClientMethod = MethodNames<
 export type TracedOperation = 'range' | 'put' | 'delete_range' | 'txn' | 'compact' | 'lease_grant' | 'lease_revoke'
 
 export interface RequestKind<Req = object> {
-  readonly need: AuthRequirement | ((request: Req) => AuthRequirement)
+  readonly requirement: AuthRequirement | ((request: Req) => AuthRequirement)
   readonly authorizedBy?: Authorizer
   /**
    * Visits every range of keys that the request may read or write, in any branch, until the visitor stops it. Returns
@@ -111,11 +111,11 @@ const row = <Req extends object>(
   kind: RequestKind<Req>,
 ): readonly [message: unknown, kind: RequestKind] => [Message, kind as unknown as RequestKind]
 
-const AUTH_ADMIN: RequestKind = { need: 'root', authorizedBy: 'appliers' }
+const AUTH_ADMIN: RequestKind = { requirement: 'root', authorizedBy: 'appliers' }
 
 const KINDS: ReadonlyMap<unknown, RequestKind> = new Map([
   row(etcdserverpb.PutRequest, {
-    need: 'nothing',
+    requirement: 'nothing',
     isWrite: true,
     visitKeys: visitPut,
     costBytes: costOfPut,
@@ -125,7 +125,7 @@ const KINDS: ReadonlyMap<unknown, RequestKind> = new Map([
     attributes: ({ key }) => [['key', decodeUtf8Text(key)]],
   }),
   row(etcdserverpb.DeleteRangeRequest, {
-    need: 'nothing',
+    requirement: 'nothing',
     isWrite: true,
     visitKeys: ({ key, rangeEnd, prevKv }, visitor) =>
       visitor.range('write', key, rangeEnd) && (!prevKv || visitor.range('read', key, rangeEnd)),
@@ -138,7 +138,7 @@ const KINDS: ReadonlyMap<unknown, RequestKind> = new Map([
     ],
   }),
   row(etcdserverpb.TxnRequest, {
-    need: 'nothing',
+    requirement: 'nothing',
     isWrite: true,
     visitKeys: visitTxn,
     costBytes: costOfTxn,
@@ -148,7 +148,7 @@ const KINDS: ReadonlyMap<unknown, RequestKind> = new Map([
     attributes: txnAttributes,
   }),
   row(etcdserverpb.CompactionRequest, {
-    need: 'root',
+    requirement: 'root',
     authorizedBy: 'receiver',
     isWrite: true,
     text: compactionText,
@@ -160,7 +160,7 @@ const KINDS: ReadonlyMap<unknown, RequestKind> = new Map([
     ],
   }),
   row(etcdserverpb.LeaseGrantRequest, {
-    need: 'user',
+    requirement: 'user',
     authorizedBy: 'receiver',
     isWrite: true,
     costBytes: () => LEASE_OVERHEAD_BYTES,
@@ -171,7 +171,7 @@ const KINDS: ReadonlyMap<unknown, RequestKind> = new Map([
     attributes: ({ id, ttl }) => [...(id === NO_LEASE ? [] : [['id', id] as const]), ['ttl', ttl]],
   }),
   row(etcdserverpb.LeaseRevokeRequest, {
-    need: 'user',
+    requirement: 'user',
     authorizedBy: 'receiver',
     isWrite: true,
     visitKeys: ({ id }, visitor) => visitor.lease('write', id),
@@ -181,17 +181,17 @@ const KINDS: ReadonlyMap<unknown, RequestKind> = new Map([
     attributes: ({ id }) => [['id', id]],
   }),
   row(etcdserverpb.LeaseCheckpointRequest, {
-    need: 'root',
+    requirement: 'root',
     codecs: { request: etcdserverpb.LeaseCheckpointRequestCodec, response: etcdserverpb.LeaseCheckpointResponseCodec },
   }),
   row(etcdserverpb.AlarmRequest, {
     // Every user may list alarms, but not change them.
-    need: ({ action }) => (action === etcdserverpb.AlarmAction.GET ? 'user' : 'root'),
+    requirement: ({ action }) => (action === etcdserverpb.AlarmAction.GET ? 'user' : 'root'),
     authorizedBy: 'receiver',
     codecs: MaintenanceService.methods.alarm,
   }),
   row(etcdserverpb.RangeRequest, {
-    need: 'nothing',
+    requirement: 'nothing',
     visitKeys: ({ key, rangeEnd }, visitor) => visitor.range('read', key, rangeEnd),
     text: rangeText,
     span: 'range',
@@ -199,32 +199,35 @@ const KINDS: ReadonlyMap<unknown, RequestKind> = new Map([
     attributes: rangeAttributes,
   }),
   row(etcdserverpb.WatchCreateRequest, {
-    need: 'nothing',
+    requirement: 'nothing',
     visitKeys: ({ key, rangeEnd }, visitor) => visitor.range('read', key.length === 0 ? FIRST_KEY : key, rangeEnd),
   }),
   row(etcdserverpb.LeaseKeepAliveRequest, {
-    need: 'user',
+    requirement: 'user',
     visitKeys: ({ id }, visitor) => visitor.lease('write', id),
   }),
   row(etcdserverpb.LeaseTimeToLiveRequest, {
-    need: 'user',
+    requirement: 'user',
     visitKeys: ({ id, keys }, visitor) => !keys || visitor.lease('read', id),
   }),
-  row(etcdserverpb.LeaseLeasesRequest, { need: 'user', visitKeys: (_request, visitor) => visitor.leases('read') }),
+  row(etcdserverpb.LeaseLeasesRequest, {
+    requirement: 'user',
+    visitKeys: (_request, visitor) => visitor.leases('read'),
+  }),
   // Usage and Keys need no check of keys here: their responses leave out what the user may not read.
-  row(quoratepb.UsageRequest, { need: 'user' }),
-  row(quoratepb.KeysRequest, { need: 'user' }),
+  row(quoratepb.UsageRequest, { requirement: 'user' }),
+  row(quoratepb.KeysRequest, { requirement: 'user' }),
   row(quoratepb.HistoryRequest, {
-    need: 'nothing',
+    requirement: 'nothing',
     visitKeys: ({ key }, visitor) => visitor.range('read', key, EMPTY_BYTES),
   }),
-  row(etcdserverpb.MemberListRequest, { need: 'user' }),
-  row(etcdserverpb.StatusRequest, { need: 'user' }),
-  row(etcdserverpb.AuthenticateRequest, { need: 'nothing' }),
-  row(etcdserverpb.InternalAuthenticateRequest, { need: 'nothing', authorizedBy: 'appliers' }),
-  row(etcdserverpb.AuthStatusRequest, { need: 'nothing', authorizedBy: 'appliers' }),
-  row(etcdserverpb.AuthUserGetRequest, { need: 'own', authorizedBy: 'appliers' }),
-  row(etcdserverpb.AuthRoleGetRequest, { need: 'own', authorizedBy: 'appliers' }),
+  row(etcdserverpb.MemberListRequest, { requirement: 'user' }),
+  row(etcdserverpb.StatusRequest, { requirement: 'user' }),
+  row(etcdserverpb.AuthenticateRequest, { requirement: 'nothing' }),
+  row(etcdserverpb.InternalAuthenticateRequest, { requirement: 'nothing', authorizedBy: 'appliers' }),
+  row(etcdserverpb.AuthStatusRequest, { requirement: 'nothing', authorizedBy: 'appliers' }),
+  row(etcdserverpb.AuthUserGetRequest, { requirement: 'own', authorizedBy: 'appliers' }),
+  row(etcdserverpb.AuthRoleGetRequest, { requirement: 'own', authorizedBy: 'appliers' }),
   row(etcdserverpb.AuthEnableRequest, AUTH_ADMIN),
   row(etcdserverpb.AuthDisableRequest, AUTH_ADMIN),
   row(etcdserverpb.AuthUserAddRequest, AUTH_ADMIN),
@@ -240,13 +243,13 @@ const KINDS: ReadonlyMap<unknown, RequestKind> = new Map([
   row(etcdserverpb.AuthRoleRevokePermissionRequest, AUTH_ADMIN),
 ])
 
-const CLOSED: RequestKind = { need: 'root' }
+const CLOSED: RequestKind = { requirement: 'root' }
 
 export const requestKindOf = (request: object): RequestKind => KINDS.get(request.constructor) ?? CLOSED
 
 export function authRequirementOf(request: object): AuthRequirement {
-  const { need } = requestKindOf(request)
-  return typeof need === 'string' ? need : need(request)
+  const { requirement } = requestKindOf(request)
+  return typeof requirement === 'string' ? requirement : requirement(request)
 }
 
 /** Returns the body of a logged request, which is its only message besides the header, and the name of its field. */

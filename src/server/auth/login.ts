@@ -33,10 +33,10 @@ export async function openLogin(
   env: LoginEnvironment,
   authRevision: () => number,
 ): Promise<LoginParts> {
-  const room = waitingRoomFor(env, 'logins')
+  const waitingMemory = waitingRoomFor(env, 'logins')
   return {
-    tokens: await openTokens(config, env, authRevision, room),
-    hasher: new BcryptHasher(config.bcryptCost, env.bcrypt ?? (() => loadBcrypt(env)), room),
+    tokens: await openTokens(config, env, authRevision, waitingMemory),
+    hasher: new BcryptHasher(config.bcryptCost, env.bcrypt ?? (() => loadBcrypt(env)), waitingMemory),
     hashNow: (password) => hashNow(password, config.bcryptCost),
     certificatesNameUsers: config.tls.client.clientCertAuth,
   }
@@ -54,14 +54,14 @@ async function openTokens(
   { authToken, flags }: LoginConfig,
   { clock, random, logger, fs }: LoginEnvironment,
   authRevision: () => number,
-  room: WaitingCallMemory,
+  waitingMemory: WaitingCallMemory,
 ): Promise<AuthTokenProvider> {
   switch (authToken.kind) {
     case 'none':
       return noTokens
     case 'simple':
       logger.warn('simple token is not cryptographically signed')
-      return new SimpleTokens({ clock, random, ttlSeconds: flags['auth-token-ttl'], authRevision, room })
+      return new SimpleTokens({ clock, random, ttlSeconds: flags['auth-token-ttl'], authRevision, waitingMemory })
     case 'jwt':
       return openJwtTokens(authToken, { clock, logger, readFile: (path) => fs.readOperatorFile(path) })
   }

@@ -38,11 +38,11 @@ export function configuredCluster(config: ServerConfig): ConfiguredCluster | und
  * neither the old member's URLs nor any other member of its cluster.
  */
 export function copiedDiskError(
-  stated: ConfiguredCluster | undefined,
+  configured: ConfiguredCluster | undefined,
   { oldId, peerUrls, others, otherNames }: ReplacementRecord,
 ): Error | undefined {
-  if (stated === undefined) return undefined
-  const { ownUrls, token, names, urls } = stated
+  if (configured === undefined) return undefined
+  const { ownUrls, token, names, urls } = configured
   // After `member update`, the flags may still have the member's original URLs. Those still yield its ID, and the names
   // of the other members still match.
   const isOwn = peerUrls.some((url) => ownUrls.includes(url)) || computeMemberId(ownUrls, token) === oldId

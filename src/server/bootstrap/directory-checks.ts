@@ -116,11 +116,11 @@ export async function linksToLiveDirectories(
     [walDir, 'wal'],
   ] as const) {
     const { beside } = damagedDataDirs(directory, kind)
-    const held = await directories.hold(beside)
+    const tracked = await directories.hold(beside)
     try {
-      if (await held?.isInPlace(directory)) aliases.push(beside)
+      if (await tracked?.isInPlace(directory)) aliases.push(beside)
     } finally {
-      await held?.close()
+      await tracked?.close()
     }
   }
   return aliases

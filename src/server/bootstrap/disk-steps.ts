@@ -158,7 +158,7 @@ export async function estimateStepSpace(
     )
   const newStoreBytes = (source: string): Promise<number> =>
     measureDatabase(fs, source, onProgress).then(
-      (volume) => storeBytesOf(volume, encryption !== undefined),
+      (rowTotals) => storeBytesOf(rowTotals, encryption !== undefined),
       (error: unknown) => {
         if (!(error instanceof BboltCorrupt) || inUse === undefined) throw error
         // The database of a running etcd can look corrupt, because etcd reuses pages while they are read here. Use the
@@ -188,14 +188,14 @@ export async function estimateStepSpace(
       return bytes === 0 ? undefined : needs(bytes, bytes)
     }
     case 'upgrade': {
-      const bytes = store.kind === 'found' ? storeBytesOf(store.volume, false) : 0
+      const bytes = store.kind === 'found' ? storeBytesOf(store.rowTotals, false) : 0
       return needs(bytes, bytes)
     }
     case 'encrypt': {
       // The store, the WAL and the other files are encrypted one after the other, and each original is deleted once it
       // is copied. So the peak is less than their sum.
       const isPlain = store.kind === 'found' && !store.isSealed
-      const bytes = isPlain ? storeBytesOf(store.volume, true) : 0
+      const bytes = isPlain ? storeBytesOf(store.rowTotals, true) : 0
       const freedBytes = isPlain ? await totalFileBytes(fs, `${memberDir}/${store.directory}`, /./) : 0
       const restBytes = Math.max(await logBytes(), await encryption!.keptBytesMax())
       return needs(Math.max(bytes, bytes - freedBytes + restBytes), bytes)

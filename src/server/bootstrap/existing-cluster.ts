@@ -35,14 +35,14 @@ export interface ExistingCluster {
 export async function fetchCluster(
   urls: readonly string[],
   timeoutMs: number,
-  fetch: PeerHttpGet,
+  httpGet: PeerHttpGet,
   logger: Logger | undefined,
 ): Promise<ExistingCluster> {
   for (const url of urls) {
     const path = '/members'
     const address = url + path
     try {
-      const { status, headers, body } = await fetch(url, path, timeoutMs)
+      const { status, headers, body } = await httpGet(url, path, timeoutMs)
       if (status !== 200) throw new Error(`unexpected status ${status}`)
       const id = headers['x-etcd-cluster-id']
       if (typeof id !== 'string' || !/^[0-9a-f]{1,16}$/.test(id)) throw new Error('no cluster id')
@@ -66,10 +66,10 @@ export function fetchClusterWithId(
   id: string,
   urls: readonly string[],
   timeoutMs: number,
-  fetch: PeerHttpGet,
+  httpGet: PeerHttpGet,
 ): Promise<ExistingCluster | undefined> {
   const asked = urls.map(async (url) => {
-    const cluster = await fetchCluster([url], timeoutMs, fetch, undefined)
+    const cluster = await fetchCluster([url], timeoutMs, httpGet, undefined)
     if (hexId(cluster.clusterId) !== id) throw new Error('another cluster answers')
     return cluster
   })
@@ -80,10 +80,10 @@ export function fetchClusterWithId(
 export function originToJoin(
   start: FirstStart & { kind: 'join' },
   timeoutMs: number,
-  fetch: PeerHttpGet,
+  httpGet: PeerHttpGet,
 ): Promise<Origin> {
   const ask = async (url: string): Promise<Origin> => {
-    const cluster = await fetchClusterWithId(hexId(start.clusterId), [url], timeoutMs, fetch)
+    const cluster = await fetchClusterWithId(hexId(start.clusterId), [url], timeoutMs, httpGet)
     if (cluster?.members.some(({ id }) => id === start.memberId) !== true) throw new Error('this member is not listed')
     return cluster.origin ?? 'unknown'
   }
@@ -91,13 +91,13 @@ export function originToJoin(
 }
 
 /**
- * Wraps `fetch`, so that a response from a member of another origin counts as a failure (412). The cluster ID is not
+ * Wraps `httpGet`, so that a response from a member of another origin counts as a failure (412). The cluster ID is not
  * enough to tell: a cluster that was restored with the old token has the old ID.
  */
 export const rejectOtherOrigins =
-  (fetch: PeerHttpGet, own: () => Origin): PeerHttpGet =>
+  (httpGet: PeerHttpGet, own: () => Origin): PeerHttpGet =>
   async (...request) => {
-    const response = await fetch(...request)
+    const response = await httpGet(...request)
     return originsDiffer(own(), parseOrigin(response.headers[ORIGIN_HEADER])) ? { ...response, status: 412 } : response
   }
 
@@ -111,14 +111,14 @@ class NoMembers extends Error {
 export async function fetchClusterVersion(
   urls: readonly string[],
   timeoutMs: number,
-  fetch: PeerHttpGet,
+  httpGet: PeerHttpGet,
   logger: Logger,
 ): Promise<string | undefined> {
   for (const url of urls) {
     const path = '/version'
     const address = url + path
     try {
-      const { body } = await fetch(url, path, timeoutMs)
+      const { body } = await httpGet(url, path, timeoutMs)
       const known: unknown = JSON.parse(body)
       if (typeof known !== 'object' || known === null) throw new Error('no version')
       const { etcdserver: server, etcdcluster: cluster } = known as Record<string, unknown>
@@ -138,14 +138,14 @@ export async function fetchClusterVersion(
 export async function fetchDowngradeEnabled(
   members: readonly Pick<MemberRecord, 'peerUrls'>[],
   timeoutMs: number,
-  fetch: PeerHttpGet,
+  httpGet: PeerHttpGet,
   logger: Logger,
 ): Promise<boolean> {
   for (const url of members.flatMap(({ peerUrls }) => peerUrls)) {
     const path = '/downgrade/enabled'
     const address = url + path
     try {
-      const { body } = await fetch(url, path, timeoutMs)
+      const { body } = await httpGet(url, path, timeoutMs)
       if (body === 'true' || body === 'false') return body === 'true'
       logger.warn('failed to convert response', { address, error: 'neither true nor false' })
     } catch (error) {

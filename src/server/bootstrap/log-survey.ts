@@ -37,7 +37,7 @@ export async function findLog(
   directory: string,
   snapDir: string,
   applied: Index,
-): Promise<{ readonly found: WalInspection; readonly recovered?: RecoveredLog } | undefined> {
+): Promise<{ readonly inspection: WalInspection; readonly recovered?: RecoveredLog } | undefined> {
   if (!(await hasWal(fs, directory))) return undefined
   try {
     const { log, tail } = await inspectWal(fs, directory, snapDir, { logger: silentLogger }, applied)
@@ -49,9 +49,9 @@ export async function findLog(
     const end = logEndOf(log)
     // Initial members write their first entries themselves, in term 1.
     const lastWriter = end.term === 0 ? 'nobody' : end.term === 1 ? 'bootstrap' : 'leader'
-    return { found: { kind: 'read', ...identity, first, end, lastWriter, stage, tail }, recovered: log }
+    return { inspection: { kind: 'read', ...identity, first, end, lastWriter, stage, tail }, recovered: log }
   } catch (error) {
-    if (error instanceof WalCorrupt) return { found: { kind: 'corrupt', error } }
+    if (error instanceof WalCorrupt) return { inspection: { kind: 'corrupt', error } }
     throw error
   }
 }

@@ -27,11 +27,11 @@ const pagesOf =
 
 const world = (
   lookup: (hostname: string) => Promise<string> = () => Promise.reject(new Error('not asked')),
-  fetch: PeerHttpGet = pagesOf({}),
+  httpGet: PeerHttpGet = pagesOf({}),
 ) => {
   const clock = new HandClock()
   const { logger, lines } = recordingLogger()
-  return { clock, lines, parts: { clock, logger, lookup, fetch } }
+  return { clock, lines, parts: { clock, logger, lookup, httpGet } }
 }
 
 const TWO = ['--name=a', '--initial-cluster=a=http://a:1,b=http://b:1', '--initial-advertise-peer-urls=http://a:1']
@@ -211,9 +211,9 @@ t.test('a first start waits for the lookups of a majority, and not for those of 
     ['ab', true],
     ['abc', false],
   ] as const) {
-    const fetch: PeerHttpGet = (url, ...rest) =>
+    const httpGet: PeerHttpGet = (url, ...rest) =>
       slow.includes(new URL(url).hostname) ? new Promise(() => undefined) : pagesOf({})(url, ...rest)
-    const { clock, parts } = world(undefined, fetch)
+    const { clock, parts } = world(undefined, httpGet)
     let hasPlan = false
     void planNewCluster(config, parts).then(() => (hasPlan = true))
     await clock.advance(5000)

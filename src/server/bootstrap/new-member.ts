@@ -27,7 +27,7 @@ import type { KnownCluster } from './formation/known-cluster.js'
 import { registeredMembers } from './found-members.js'
 
 export interface StartCheckParts extends Pick<ServerEnvironment, 'clock' | 'logger' | 'lookup' | 'signal'> {
-  readonly fetch: PeerHttpGet
+  readonly httpGet: PeerHttpGet
 }
 
 /**
@@ -114,9 +114,9 @@ export async function planNewCluster(
  */
 async function runningCluster(
   config: ServerConfig,
-  { clock, fetch }: StartCheckParts,
+  { clock, httpGet }: StartCheckParts,
 ): Promise<ExistingCluster | undefined> {
-  const ask = (url: string) => fetchCluster([url], KNOWN_LIMIT_MS, fetch, undefined).catch(() => undefined)
+  const ask = (url: string) => fetchCluster([url], KNOWN_LIMIT_MS, httpGet, undefined).catch(() => undefined)
   const responses = new Map(otherUrls(config).map((url) => [url, ask(url)]))
   const done = new AbortController()
   const late = new Promise<void>((resolve) => {
@@ -167,8 +167,8 @@ export async function seenClusterError(
 export async function planJoin(config: ServerConfig, parts: StartCheckParts): Promise<FirstStart> {
   const problem = joinProblem(config)
   if (problem !== undefined) throw new Error(problem)
-  const { fetch, logger } = parts
-  const existing = await fetchCluster(otherUrls(config), CLUSTER_LIMIT_MS, fetch, logger).catch((error: unknown) => {
+  const { httpGet, logger } = parts
+  const existing = await fetchCluster(otherUrls(config), CLUSTER_LIMIT_MS, httpGet, logger).catch((error: unknown) => {
     throw new Error(`cannot fetch cluster info from peer urls: ${errorText(error)}`, { cause: error })
   })
   const memberId = await ownIdIn(existing, config, parts)
@@ -216,10 +216,10 @@ async function ownIdIn(existing: ExistingCluster, config: ServerConfig, parts: S
  * version.
  */
 async function fitsVersions(others: readonly MemberRecord[], parts: StartCheckParts): Promise<boolean> {
-  const isDowngrading = await fetchDowngradeEnabled(others, CLUSTER_LIMIT_MS, parts.fetch, parts.logger)
+  const isDowngrading = await fetchDowngradeEnabled(others, CLUSTER_LIMIT_MS, parts.httpGet, parts.logger)
   let known = 0
   for (const { id, peerUrls } of others) {
-    const version = await fetchClusterVersion(peerUrls, CLUSTER_LIMIT_MS, parts.fetch, parts.logger)
+    const version = await fetchClusterVersion(peerUrls, CLUSTER_LIMIT_MS, parts.httpGet, parts.logger)
     if (version === undefined) continue
     if (!isServable(version, isDowngrading)) {
       parts.logger.warn('cluster version of remote member is not compatible; ignored', {
@@ -259,7 +259,7 @@ function describe({ clusterId, members }: ExistingCluster): string {
 }
 
 /** Returns a lookup of host names that retries each second, until `RESOLVE_LIMIT_MS` after this call. */
-export function retryingLookup({ clock, logger, lookup, signal }: Omit<StartCheckParts, 'fetch'>): LookupHost {
+export function retryingLookup({ clock, logger, lookup, signal }: Omit<StartCheckParts, 'httpGet'>): LookupHost {
   const deadlineMs = clock.monotonicMs() + RESOLVE_LIMIT_MS
   return (host) => {
     const shouldRetry = (error: unknown): boolean => {

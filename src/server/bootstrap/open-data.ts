@@ -85,9 +85,9 @@ export async function openData(
     'the log does not begin with the snapshot in %',
     store.directory,
   )
-  const restored = await indexes.load(store.backend)
-  const state = await loadState(store.backend, { ...loadOptions(config, env, onRows), metrics: env.metrics }, restored)
-  indexes.use(restored, state.lessor)
+  const rebuilder = await indexes.load(store.backend)
+  const state = await loadState(store.backend, { ...loadOptions(config, env, onRows), metrics: env.metrics }, rebuilder)
+  indexes.use(rebuilder, state.lessor)
   resources.use(state.store)
   checkRecovered(started, state)
   // Record in the store which log it belongs to (storage/store-mark.ts), before any entry is applied to it.
@@ -109,9 +109,9 @@ export async function openData(
 /** Returns a function that loads the state of a received snapshot. Pass the same `onRows` as to `openData`. */
 export const snapshotLoader =
   (config: ServerConfig, env: LoadEnvironment, indexes: BudgetedIndexBuilder, onRows: () => void) =>
-  async (backend: Backend, restored: IndexRebuilder): Promise<LoadedState> => {
-    const state = await loadState(backend, loadOptions(config, env, onRows), restored)
-    indexes.use(restored)
+  async (backend: Backend, rebuilder: IndexRebuilder): Promise<LoadedState> => {
+    const state = await loadState(backend, loadOptions(config, env, onRows), rebuilder)
+    indexes.use(rebuilder)
     return state
   }
 

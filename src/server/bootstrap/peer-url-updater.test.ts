@@ -76,7 +76,10 @@ function start(listed = OLD, isCurrent = true) {
     advertised: [NEW],
     clock,
     eventHistory: { did: (step) => world.steps.push(step), waits: (_task, why) => (world.why = why) },
-    survey: { links: () => [link(world.dialedAt)], occupantOf: async (url) => (url === NEW ? 'self' : world.atOld) },
+    linkInspector: {
+      links: () => [link(world.dialedAt)],
+      occupantOf: async (url) => (url === NEW ? 'self' : world.atOld),
+    },
     entry: () => ({ listed: [world.listed], taken: [], pos: 0 }),
     isCurrent: async () => world.isCurrent,
     update: async ([url]) => {
@@ -159,7 +162,12 @@ t.test('acts only with auto, and only for URLs that were given', async (t) => {
     const outcome = loadConfig(argv, {}, () => new Uint8Array(), UNKNOWN_PLATFORM)
     if (outcome.kind !== 'run') throw new Error(outcome.stderr)
     const member = { leader: 0n, state: { membership: { members: () => [] } } } as never
-    const parts = { clock: new HandClock(), eventHistory: noEventHistory, member, network: { survey: {} } as never }
+    const parts = {
+      clock: new HandClock(),
+      eventHistory: noEventHistory,
+      member,
+      network: { linkInspector: {} } as never,
+    }
     const keeper = startPeerUrlUpdater(outcome.config, parts)
     keeper?.close()
     return keeper !== undefined

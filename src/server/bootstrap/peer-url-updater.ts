@@ -83,7 +83,7 @@ export interface PeerUrlUpdaterParts {
   readonly advertised: readonly string[]
   readonly clock: Pick<Clock, 'after' | 'monotonicMs'>
   readonly eventHistory: EventHistory
-  readonly survey: LinkInspector
+  readonly linkInspector: LinkInspector
   /** Returns this member's listed URLs, those of the others, and its position in the list; undefined while unlisted. */
   entry(): (Pick<PeerUrlObservations, 'listed' | 'taken'> & { readonly pos: number }) | undefined
   /** Resolves with true when the member has applied all that was committed before the call. */
@@ -118,7 +118,7 @@ export class PeerUrlUpdater {
   }
 
   async #round(): Promise<void> {
-    const { advertised, clock, eventHistory, survey } = this.#host
+    const { advertised, clock, eventHistory, linkInspector } = this.#host
     const isCurrent = await this.#host.isCurrent()
     const entry = this.#host.entry()
     if (entry === undefined || this.#isOver) return
@@ -135,10 +135,10 @@ export class PeerUrlUpdater {
 
     // Check the URLs even before this member has caught up. If this process runs on a copied data directory, it catches
     // up only once the original member is down, and could no longer detect the original then.
-    const occupants = (urls: readonly string[]) => Promise.all(urls.map((url) => survey.occupantOf(url)))
+    const occupants = (urls: readonly string[]) => Promise.all(urls.map((url) => linkInspector.occupantOf(url)))
     const [atListed, atAdvertised] = await Promise.all([occupants(listed), occupants(advertised)])
     if (this.#isOver || !isSame(this.#host.entry()?.listed ?? [], listed)) return
-    const step = decidePeerUrlUpdate({ ...entry, advertised, atListed, atAdvertised, links: survey.links() })
+    const step = decidePeerUrlUpdate({ ...entry, advertised, atListed, atAdvertised, links: linkInspector.links() })
     if (step.kind === 'refuse') return this.#end(step.why)
     if (step.kind === 'keep' && isCurrent) return this.#end(undefined)
     eventHistory.waits(TASK, step.kind === 'wait' ? step.why : undefined)
@@ -171,12 +171,13 @@ export function startPeerUrlUpdater(
     network,
   }: Pick<PeerUrlUpdaterParts, 'clock' | 'eventHistory'> & { readonly member: Member; readonly network: RaftNetwork },
 ): PeerUrlUpdater | undefined {
-  if (!findsClusterAutomatically(config) || !config.arePeerUrlsGiven || network.survey === undefined) return undefined
+  if (!findsClusterAutomatically(config) || !config.arePeerUrlsGiven || network.linkInspector === undefined)
+    return undefined
   return new PeerUrlUpdater({
     clock,
     eventHistory,
     advertised: urlTexts(config.advertisePeerUrls).sort(),
-    survey: network.survey,
+    linkInspector: network.linkInspector,
     entry: () => {
       const members = member.state.membership.members()
       const pos = members.findIndex(({ id }) => id === member.id)

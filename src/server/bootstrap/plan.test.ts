@@ -101,9 +101,9 @@ const CASES: readonly [string, Partial<DirectorySurvey>, Partial<StartSettings>,
   ],
 ]
 
-for (const [name, disk, flags, expected, learnt] of CASES) {
+for (const [name, disk, flags, expected, results] of CASES) {
   t.test(name, async (t) => {
-    const steps = [...simulateStartSteps({ ...PLAIN_FLAGS, ...flags }, { ...EMPTY_DIRECTORY, ...disk }, learnt)]
+    const steps = [...simulateStartSteps({ ...PLAIN_FLAGS, ...flags }, { ...EMPTY_DIRECTORY, ...disk }, results)]
     const text = steps
       .map(({ step }) => (step.kind === 'refuse' ? `refuse: ${step.error.message}` : step.kind))
       .join(', ')

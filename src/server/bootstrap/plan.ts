@@ -21,7 +21,7 @@ export interface StartSettings extends Pick<
 > {
   /** With `--quorate-force-once`, the name of the file which records that its ID has been used. */
   readonly forceOrder?: string | undefined
-  readonly stated?: ConfiguredCluster | undefined
+  readonly configured?: ConfiguredCluster | undefined
   readonly hasKeys: boolean
   /** The flags have `--quorate-restore-from`. */
   readonly restores: boolean
@@ -43,7 +43,7 @@ export function startSettingsOf(config: ServerConfig, canBeReplaced: boolean, no
     memberDir,
     snapDir,
     walDir,
-    stated: configuredCluster(config),
+    configured: configuredCluster(config),
     hasKeys,
     restores,
     canBeReplaced,
@@ -141,7 +141,7 @@ export function resultsAfterStep({ kind }: StartStep): StepResults {
   }
 }
 
-type Rule = (intent: StartSettings, survey: DirectorySurvey, learnt: StepResults) => StartStep | undefined
+type Rule = (settings: StartSettings, survey: DirectorySurvey, results: StepResults) => StartStep | undefined
 
 const RULES: readonly Rule[] = [
   access,
@@ -156,15 +156,15 @@ const RULES: readonly Rule[] = [
   firstStart,
 ]
 
-export function nextStep(flags: StartSettings, survey: DirectorySurvey, learnt: StepResults = {}): StartStep {
+export function nextStep(flags: StartSettings, survey: DirectorySurvey, results: StepResults = {}): StartStep {
   const order = openOrder(flags, survey)
-  const intent = order !== undefined && hasHistory(survey) ? { ...flags, forceNewCluster: true } : flags
+  const settings = order !== undefined && hasHistory(survey) ? { ...flags, forceNewCluster: true } : flags
   let step: StartStep | undefined
-  for (const rule of RULES) step ??= rule(intent, survey, learnt)
-  const start = joinOf(intent, survey) ?? learnt.start ?? unfinishedJoin(intent, survey)
-  step ??= { kind: 'open', start, isForced: intent.forceNewCluster, order }
+  for (const rule of RULES) step ??= rule(settings, survey, results)
+  const start = joinOf(settings, survey) ?? results.start ?? unfinishedJoin(settings, survey)
+  step ??= { kind: 'open', start, isForced: settings.forceNewCluster, order }
   // The keyring comes as late as possible, so that a start which is refused or waits leaves a plain member plain.
-  return intent.hasKeys && survey.keyring === 'missing' && writesEncryptedData(intent, step)
+  return settings.hasKeys && survey.keyring === 'missing' && writesEncryptedData(settings, step)
     ? { kind: 'create keyring' }
     : step
 }
@@ -255,8 +255,8 @@ function oneOrigin(
  * Rule: a new or just restored data directory cannot tell whether --quorate-force-once was already carried out. So its
  * ID is recorded as used, before a store is built and the directory no longer looks new.
  */
-function forgottenOrder(intent: StartSettings, survey: DirectorySurvey): StartStep | undefined {
-  const name = openOrder(intent, survey)
+function forgottenOrder(settings: StartSettings, survey: DirectorySurvey): StartStep | undefined {
+  const name = openOrder(settings, survey)
   return name !== undefined && survey.isNewDirectory ? { kind: 'record order', name } : undefined
 }
 
@@ -270,19 +270,19 @@ const NO_LEARNER_SLOT =
 
 /** Rule: a replacement that has begun continues before any data is touched (replacement-record.ts has its stages). */
 function replacement(
-  intent: StartSettings,
+  settings: StartSettings,
   { record, log, wal }: DirectorySurvey,
-  learnt: StepResults,
+  results: StepResults,
 ): StartStep | undefined {
-  if (learnt.loss !== undefined) return refuse(learnt.loss)
-  if (learnt.isBootstrapLost === true) return { kind: 'set data aside', record: undefined }
+  if (results.loss !== undefined) return refuse(results.loss)
+  if (results.isBootstrapLost === true) return { kind: 'set data aside', record: undefined }
   // --force-new-cluster keeps the data as it is, so it cancels a pending replacement.
-  if (intent.forceNewCluster) return record?.stage === 'replacing' ? { kind: 'cancel replacement' } : undefined
-  if (!intent.canBeReplaced) return undefined
+  if (settings.forceNewCluster) return record?.stage === 'replacing' ? { kind: 'cancel replacement' } : undefined
+  if (!settings.canBeReplaced) return undefined
   // The cluster has already removed the old ID, so the replacement continues even if self-healing is now off.
   if (record?.stage === 'replaced') return { kind: 'set data aside', record }
-  if (learnt.replacement === 'no learner slot') return refuse(new Error(NO_LEARNER_SLOT))
-  if (learnt.replacement === 'forbidden') {
+  if (results.replacement === 'no learner slot') return refuse(new Error(NO_LEARNER_SLOT))
+  if (results.replacement === 'forbidden') {
     // A member that has lost its whole log must never vote, so do not suggest --quorate-self-healing=false.
     if (wal?.kind === 'read' && wal.lastWriter !== 'leader') return refuse(new Error(DISK_LOST), REPLACE_BY_HAND)
     return refuse(
@@ -293,23 +293,23 @@ function replacement(
     )
   }
   const isPending = record?.stage === 'replacing' && record.reason !== 'empty'
-  const copy = isPending ? copiedDiskError(intent.stated, record) : undefined
+  const copy = isPending ? copiedDiskError(settings.configured, record) : undefined
   if (isPending && copy !== undefined) {
     // The directory looks like a copy of another machine's, so it is not replaced. It may still start if the operator
     // has exchanged or repaired the data since. Any remaining corruption is found and refused again.
     const isUnsafe = wal?.kind === 'read' && wal.memberId === record.oldId && record.reason !== 'damaged'
-    return isUnsafe || learnt.replacement === 'refused' ? refuse(copy) : undefined
+    return isUnsafe || results.replacement === 'refused' ? refuse(copy) : undefined
   }
-  if (isPending && intent.selfHealing && learnt.replacement === undefined) return { kind: 'replace', record }
+  if (isPending && settings.selfHealing && results.replacement === undefined) return { kind: 'replace', record }
   const hasIdentity = log === 'present' || record?.stage === 'joining'
-  return findsClusterAutomatically(intent) && hasIdentity && learnt.isMember !== true
+  return findsClusterAutomatically(settings) && hasIdentity && results.isMember !== true
     ? { kind: 'check membership' }
     : undefined
 }
 
 /** Rule: etcd's database becomes the store if it holds the newer state, or the only one. */
 function etcdFiles(
-  intent: StartSettings,
+  settings: StartSettings,
   survey: DirectorySurvey,
   { corruption, isImported }: StepResults,
 ): StartStep | undefined {
@@ -334,9 +334,9 @@ function etcdFiles(
     case 'newer':
       return !isStoreLost || database.isInLog ? { kind: 'import' } : undefined
     case 'unrelated':
-      if (store.kind !== 'found') return refuse(new ImportRefused(databaseWithoutLog(intent)))
+      if (store.kind !== 'found') return refuse(new ImportRefused(databaseWithoutLog(settings)))
       if (hasLostEnd(survey)) return undefined
-      return log === 'present' ? refuse(new ImportRefused(twoStates(intent, store.index, database.index))) : undefined
+      return log === 'present' ? refuse(new ImportRefused(twoStates(settings, store.index, database.index))) : undefined
   }
 }
 
@@ -366,19 +366,20 @@ export const wasReplacedRecently = (record: ReplacementRecord | undefined, nowMs
   nowMs - record.beganMs < REPEAT_MS
 
 /** Rule: a corrupt member is replaced if possible. A member that has data but cannot find its log does not start. */
-function consistency(intent: StartSettings, survey: DirectorySurvey, learnt: StepResults): StartStep | undefined {
+function consistency(settings: StartSettings, survey: DirectorySurvey, results: StepResults): StartStep | undefined {
   const { store, log, record } = survey
-  const corruption = learnt.corruption ?? corruptionIn(intent, survey)
+  const corruption = results.corruption ?? corruptionIn(settings, survey)
   if (corruption !== undefined) {
-    const heals = intent.selfHealing && intent.canBeReplaced && !intent.forceNewCluster
-    if (!heals || learnt.replacement === 'refused') return refuse(corruption, REPLACE_BY_HAND)
-    if (wasReplacedRecently(record, intent.nowMs))
+    const heals = settings.selfHealing && settings.canBeReplaced && !settings.forceNewCluster
+    if (!heals || results.replacement === 'refused') return refuse(corruption, REPLACE_BY_HAND)
+    if (wasReplacedRecently(record, settings.nowMs))
       return { kind: 'refuse', error: corruption, remedy: REPLACE_BY_HAND, isRepeat: true }
     return { kind: 'begin replacement', corruption }
   }
-  if (intent.forceNewCluster && unfinishedJoin(intent, survey) !== undefined) return refuse(new Error(NOTHING_TO_FORCE))
+  if (settings.forceNewCluster && unfinishedJoin(settings, survey) !== undefined)
+    return refuse(new Error(NOTHING_TO_FORCE))
   if (log === 'present' || (log === 'missing' && store.kind === 'empty')) return undefined
-  const { memberDir, walDir } = intent
+  const { memberDir, walDir } = settings
   const has =
     store.kind === 'found' ? `the store in ${memberDir} holds everything up to index ${store.index}, but ` : ''
   const advice =
@@ -428,8 +429,8 @@ function conversion(
  * Rule: a member without data records the ID of --quorate-force-once as used. Otherwise it would join a cluster now,
  * and force a new one at its next start.
  */
-function voidOrder(intent: StartSettings, survey: DirectorySurvey): StartStep | undefined {
-  const name = openOrder(intent, survey)
+function voidOrder(settings: StartSettings, survey: DirectorySurvey): StartStep | undefined {
+  const name = openOrder(settings, survey)
   return name === undefined || hasHistory(survey) ? undefined : { kind: 'record order', name }
 }
 
@@ -437,16 +438,17 @@ const NOTHING_TO_FORCE = '--force-new-cluster needs the data of a member: start 
 
 /** Rule: a member without a log gets its identity from the flags, or from other members. */
 function firstStart(
-  intent: StartSettings,
+  settings: StartSettings,
   survey: DirectorySurvey,
   { start, isRestored }: StepResults,
 ): StartStep | undefined {
-  if (survey.log === 'present' || joinOf(intent, survey) !== undefined) return undefined
+  if (survey.log === 'present' || joinOf(settings, survey) !== undefined) return undefined
   if (start !== undefined) {
-    return start.kind === 'new' && intent.restores && isRestored !== true ? { kind: 'restore', start } : undefined
+    return start.kind === 'new' && settings.restores && isRestored !== true ? { kind: 'restore', start } : undefined
   }
-  if (!findsClusterAutomatically(intent)) return { kind: intent.initialClusterState === 'new' ? 'bootstrap' : 'join' }
-  if (!intent.forceNewCluster) return { kind: 'find cluster' }
+  if (!findsClusterAutomatically(settings))
+    return { kind: settings.initialClusterState === 'new' ? 'bootstrap' : 'join' }
+  if (!settings.forceNewCluster) return { kind: 'find cluster' }
   return refuse(new Error(NOTHING_TO_FORCE))
 }
 

@@ -35,13 +35,13 @@ import type { DirectorySurvey } from './survey.js'
 import { MEMBER_LIST_TIMEOUT_MS } from './replace/replace.js'
 
 export interface BootstrapParts extends OpenParts {
-  readonly fetch: PeerHttpGet
+  readonly httpGet: PeerHttpGet
   readonly rebuild: SelfReplacement
   readonly known?: KnownCluster
   /** Bootstraps or finds the cluster. Set only with --initial-cluster-state=auto or join. */
   readonly formation: ClusterFormation | undefined
   /** Archive of `--quorate-restore-from`, if the flag is given. */
-  readonly firstState: InitialRestore | undefined
+  readonly initialRestore: InitialRestore | undefined
 }
 
 type StepEnvironment = Pick<
@@ -50,7 +50,7 @@ type StepEnvironment = Pick<
 >
 
 /** Result of a step: the opened data, or new facts for the plan. `isUnchanged` saves reading the directory again. */
-type Outcome = { readonly data: OpenData } | { readonly learnt: StepResults; readonly isUnchanged?: boolean }
+type Outcome = { readonly data: OpenData } | { readonly results: StepResults; readonly isUnchanged?: boolean }
 
 /**
  * Runs start-up steps until the store and the log are open, and adds both to `resources`. A failure leaves nothing
@@ -63,8 +63,8 @@ export async function bootstrap(
   resources: Resources,
 ): Promise<OpenData> {
   const { dataDir } = parts
-  const intent = startSettingsOf(config, dataDir.isOnDisk && env.peers === undefined, env.clock.wallMs())
-  let learnt: StepResults = {}
+  const settings = startSettingsOf(config, dataDir.isOnDisk && env.peers === undefined, env.clock.wallMs())
+  let results: StepResults = {}
   let survey: DirectorySurvey | undefined
   let hasCreatedKeyring = false
   let remedy: string | undefined
@@ -74,7 +74,7 @@ export async function bootstrap(
     for (;;) {
       env.signal?.throwIfAborted()
       const found: DirectorySurvey = (survey ??= await dataDir.survey())
-      const step = nextStep(intent, found, learnt)
+      const step = nextStep(settings, found, results)
       env.logger.debug('next step of the start', { step: step.kind })
       if (step.kind === 'refuse') {
         if (step.isRepeat === true) parts.rebuild.reportRepeat(found.record!)
@@ -83,11 +83,11 @@ export async function bootstrap(
       }
       hasCreatedKeyring ||= step.kind === 'create keyring'
       const outcome = await withSpace(step, found, dataDir, async () => {
-        if (writesEncryptedData(intent, step)) await dataDir.guard()
+        if (writesEncryptedData(settings, step)) await dataDir.guard()
         return run(step, found, config, env, parts, resources)
       }).catch((error: unknown) => learnFrom(error, step, env))
       if ('data' in outcome) return outcome.data
-      learnt = { ...learnt, ...outcome.learnt }
+      results = { ...results, ...outcome.results }
       if (outcome.isUnchanged !== true) survey = undefined
     }
   } catch (cause) {
@@ -110,52 +110,52 @@ async function run(
   parts: BootstrapParts,
   resources: Resources,
 ): Promise<Outcome> {
-  const { dataDir, fetch, firstState, formation, rebuild } = parts
+  const { dataDir, httpGet, initialRestore, formation, rebuild } = parts
   const { clock, logger, lookup, signal } = env
-  const learnt = resultsAfterStep(step)
+  const results = resultsAfterStep(step)
   switch (step.kind) {
     case 'check membership': {
       const removed = await rebuild.checkRemoved(survey.wal)
       return {
-        learnt: removed instanceof Error ? { loss: removed } : learnt,
+        results: removed instanceof Error ? { loss: removed } : results,
         isUnchanged: removed !== true,
       }
     }
     case 'begin replacement':
-      return { learnt: { ...learnt, replacement: await rebuild.begin(step.corruption) } }
+      return { results: { ...results, replacement: await rebuild.begin(step.corruption) } }
     case 'replace': {
       const outcome = await rebuild.resume(step.record, survey.wal)
-      return { learnt: outcome instanceof Error ? { loss: outcome } : { ...learnt, replacement: outcome } }
+      return { results: outcome instanceof Error ? { loss: outcome } : { ...results, replacement: outcome } }
     }
     case 'set data aside':
       await (step.record === undefined ? setOldDataAside(config, env) : rebuild.setAside(step.record))
       await env.fs.makeDirectory(config.snapDir)
-      return { learnt }
+      return { results }
     case 'bootstrap':
     case 'join': {
       const plan = step.kind === 'bootstrap' ? planNewCluster : planJoin
-      const start = await untilAborted(signal, plan(config, { clock, logger, lookup, fetch, signal }, parts.known))
+      const start = await untilAborted(signal, plan(config, { clock, logger, lookup, httpGet, signal }, parts.known))
       // With the state `new`, only a cluster of one member can be restored. It has no `ClusterFormation` that would
       // read the archive, so read it here.
-      while (start.kind === 'new' && (await firstState?.describe()) === ARCHIVE_UNREAD) {
-        await untilAborted(signal, firstState!.read('bootstrap a cluster'))
+      while (start.kind === 'new' && (await initialRestore?.describe()) === ARCHIVE_UNREAD) {
+        await untilAborted(signal, initialRestore!.read('bootstrap a cluster'))
       }
-      return { learnt: { ...learnt, start }, isUnchanged: true }
+      return { results: { ...results, start }, isUnchanged: true }
     }
     case 'find cluster':
       await untilAborted(
         signal,
         formation!.find((existing) => rebuild.join(existing)),
       )
-      return { learnt: { ...learnt, start: formation!.start } }
+      return { results: { ...results, start: formation!.start } }
     case 'restore':
-      await firstState!.restore(step.start)
-      return { learnt }
+      await initialRestore!.restore(step.start)
+      return { results }
     case 'open':
       return { data: await resources.attempt((own) => open(step, survey, config, env, parts, own)) }
     default:
       await dataDir.change(step, survey)
-      return { learnt }
+      return { results }
   }
 }
 
@@ -167,14 +167,14 @@ async function open(
   parts: BootstrapParts,
   resources: Resources,
 ): Promise<OpenData> {
-  const { dataDir, firstState, formation, report } = parts
-  await firstState?.forget()
+  const { dataDir, initialRestore, formation, report } = parts
+  await initialRestore?.forget()
   if (first === undefined) await formation?.recall()
   const start = first ?? formation?.start ?? planRestart(config, env.logger)
   const isNewJoin = start.kind === 'join' && survey.log !== 'present'
   const data = await openData(
     start,
-    isNewJoin ? await untilAborted(env.signal, originToJoin(start, MEMBER_LIST_TIMEOUT_MS, parts.fetch)) : 'empty',
+    isNewJoin ? await untilAborted(env.signal, originToJoin(start, MEMBER_LIST_TIMEOUT_MS, parts.httpGet)) : 'empty',
     { ...config, forceNewCluster: isForced },
     env,
     parts,
@@ -202,14 +202,14 @@ async function open(
 function learnFrom(error: unknown, { kind }: StartStep, { logger }: StepEnvironment): Outcome {
   if (error instanceof BootstrapLost) {
     logger.warn('removing a log without content', { error })
-    return { learnt: { isBootstrapLost: true } }
+    return { results: { isBootstrapLost: true } }
   }
   // Only these errors count as corruption, which no restart fixes. Others, such as a wrong `--wal-dir`, need an
   // operator.
   const isCorrupt = [StoreFileCorrupt, SnapshotLost, WalCorrupt, CorruptStore].some((type) => error instanceof type)
   const readsData = ['import', 'finish import', 'upgrade', 'encrypt', 'open'].includes(kind)
   if (!isCorrupt || !readsData) throw error
-  return { learnt: { corruption: error as Error, ...(kind === 'import' && { isImported: true }) } }
+  return { results: { corruption: error as Error, ...(kind === 'import' && { isImported: true }) } }
 }
 
 /**

@@ -95,7 +95,7 @@ type StoreState =
       readonly index: Index
       readonly needsUpgrade: boolean
       readonly isSealed: boolean
-      readonly volume: StoreRowTotals
+      readonly rowTotals: StoreRowTotals
     }
 
 export const EMPTY_DIRECTORY: DirectorySurvey = {
@@ -189,10 +189,10 @@ async function surveyLogs(
   const isWaiting = file === undefined && stores.received !== undefined
   const applied = isWaiting ? (Infinity as Index) : ((stores.applied ?? there)?.index ?? NO_INDEX)
   const log = await logStateOf(fs, directory)
-  const { found, recovered } = (await findLog(fs, walDir, snapDir, applied)) ?? {}
+  const { inspection, recovered } = (await findLog(fs, walDir, snapDir, applied)) ?? {}
   const usual = walDirIn(memberDir)
   const other = usual === walDir ? undefined : await findLog(fs, usual, snapDir, applied)
-  const logs = { log, wal: log === 'present' ? found : undefined, otherWal: other?.found }
+  const logs = { log, wal: log === 'present' ? inspection : undefined, otherWal: other?.inspection }
   if (file === undefined) return { ...logs, database: { kind: 'missing' } }
   if (logs.wal?.kind === 'corrupt') return { ...logs, database: { kind: 'unknown', error: logs.wal.error } }
   return { ...logs, database: await surveyDatabase(fs, directory, file, recovered, stores) }
@@ -227,8 +227,8 @@ async function surveyStores({ surveyStore }: Pick<SurveyParts, 'surveyStore'>): 
     const point = readAppliedPoint(store.meta)
     if (point === undefined) received ??= receivedPointOf({ get: (_, key) => store.meta(key) })
     else if (point.index > (applied?.index ?? 0)) {
-      const { needsUpgrade, isSealed, volume } = store
-      state = { kind: 'found', directory: slot, index: point.index, needsUpgrade, isSealed, volume }
+      const { needsUpgrade, isSealed, rowTotals } = store
+      state = { kind: 'found', directory: slot, index: point.index, needsUpgrade, isSealed, rowTotals }
       applied = point
     }
   }

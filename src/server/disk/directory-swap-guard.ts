@@ -11,7 +11,7 @@ import type { Directories, TrackedDirectory } from '../../host/index.js'
 export class DirectorySwapGuard {
   readonly #directories: Pick<Directories, 'hold'>
   readonly #logger: Logger
-  readonly #held = new Map<string, TrackedDirectory>()
+  readonly #tracked = new Map<string, TrackedDirectory>()
   /** Directory that the last check has found replaced. */
   #replaced: string | undefined
 
@@ -22,26 +22,26 @@ export class DirectorySwapGuard {
 
   /** Opens the directory at `path`, to detect later whether it was replaced. Does not reopen a known path. */
   async hold(path: string): Promise<void> {
-    const held = this.#held.has(path) ? undefined : await this.#directories.hold(path)
-    if (held !== undefined) this.#held.set(path, held)
+    const tracked = this.#tracked.has(path) ? undefined : await this.#directories.hold(path)
+    if (tracked !== undefined) this.#tracked.set(path, tracked)
     this.lock()
   }
 
   /** Locks the directories against systemd-tmpfiles. Call it periodically, because it fails while that program runs. */
   lock(): void {
-    for (const held of this.#held.values()) held.lock()
+    for (const tracked of this.#tracked.values()) tracked.lock()
   }
 
   async close(): Promise<void> {
-    const all = [...this.#held.values()]
-    this.#held.clear()
-    for (const held of all) await held.close()
+    const all = [...this.#tracked.values()]
+    this.#tracked.clear()
+    for (const tracked of all) await tracked.close()
   }
 
   /** Tells whether one of the directories was moved, removed or replaced. */
   async isReplaced(): Promise<boolean> {
-    for (const [path, held] of this.#held) {
-      if (await held.isInPlace()) continue
+    for (const [path, tracked] of this.#tracked) {
+      if (await tracked.isInPlace()) continue
       if (this.#replaced === undefined)
         this.#logger.warn(
           'a directory of this member was moved or replaced; restart the member, unless it reports lost files',
@@ -55,7 +55,7 @@ export class DirectorySwapGuard {
   }
 
   async hasMoved(path: string): Promise<boolean> {
-    return (await this.#held.get(path)?.isInPlace()) === false
+    return (await this.#tracked.get(path)?.isInPlace()) === false
   }
 
   /** Returns the error for a change of `path`, after `isReplaced` has resolved with true. */

@@ -49,13 +49,13 @@ export class DiskSpace implements MeasuredDiskSpace {
   storeWrittenBytes = 0
   readonly #config: DiskConfig
   readonly #parts: DiskSpaceParts
-  readonly #slots = new FileWriteLimiter()
+  readonly #writeLimiter = new FileWriteLimiter()
   /**
    * Makes changes of LevelDB wait for each other before they take a write slot. One that meets a full disk needs a
    * second slot to shrink the reserve, and would never get it from a change that waits behind it.
    */
   readonly #catalogueQueue = new SerialQueue()
-  readonly #held: DirectorySwapGuard
+  readonly #swapGuard: DirectorySwapGuard
   #log: Disk
   #isOpen = false
 
@@ -64,8 +64,10 @@ export class DiskSpace implements MeasuredDiskSpace {
     { fs, directories, logger }: DiskSpaceParts & { readonly directories: Pick<Directories, 'hold'> },
   ) {
     this.#config = config
-    this.#held = new DirectorySwapGuard(directories, logger)
-    const limited = this.#slots.limit(this.#held.guard(fs), (path) => (this.#isOfLog(path) ? 'log' : 'other'))
+    this.#swapGuard = new DirectorySwapGuard(directories, logger)
+    const limited = this.#writeLimiter.limit(this.#swapGuard.guard(fs), (path) =>
+      this.#isOfLog(path) ? 'log' : 'other',
+    )
     this.#parts = { directories, logger, fs: limited }
     this.data = this.#log = new Disk(`${config.memberDir}/${RESERVE_FILE}`, this.#parts)
     this.fs = this.#guardFiles(this.#parts.fs)
@@ -81,7 +83,7 @@ export class DiskSpace implements MeasuredDiskSpace {
     if ((await deviceOf(walDir)) !== (await deviceOf(memberDir))) {
       this.#log = new Disk(`${walDir}/${LOG_RESERVE_FILE}`, this.#parts)
     }
-    await this.#held.hold(memberDir)
+    await this.#swapGuard.hold(memberDir)
     this.#isOpen = true
     for (const disk of this.disks) await disk.ensureFree(NAME_BYTES)
   }
@@ -90,27 +92,27 @@ export class DiskSpace implements MeasuredDiskSpace {
   async close(): Promise<void> {
     this.#isOpen = false
     for (const disk of this.disks) await disk.idle()
-    await this.#held.close()
+    await this.#swapGuard.close()
   }
 
   /** Watches these directories. While one is moved or replaced, `fs` changes no files (directory-swap-guard.ts). */
   async hold(paths: readonly string[]): Promise<void> {
-    for (const path of paths) await this.#held.hold(path)
+    for (const path of paths) await this.#swapGuard.hold(path)
   }
 
   lockDirectories(): void {
-    this.#held.lock()
+    this.#swapGuard.lock()
   }
 
   isReplaced(): Promise<boolean> {
-    return this.#held.isReplaced()
+    return this.#swapGuard.isReplaced()
   }
 
   /** Tells whether all data was moved away, as for a restore: either `member`, or both `snap` and the WAL directory. */
   async isWhollyReplaced(): Promise<boolean> {
-    const [{ memberDir, walDir }, held] = [this.#config, this.#held]
-    if (await held.hasMoved(memberDir)) return true
-    return (await held.hasMoved(snapDirIn(memberDir))) && held.hasMoved(walDir)
+    const [{ memberDir, walDir }, swapGuard] = [this.#config, this.#swapGuard]
+    if (await swapGuard.hasMoved(memberDir)) return true
+    return (await swapGuard.hasMoved(snapDirIn(memberDir))) && swapGuard.hasMoved(walDir)
   }
 
   get log(): Disk {
@@ -244,10 +246,10 @@ export class DiskSpace implements MeasuredDiskSpace {
     const leaveQueue = await new Promise<() => void>((enter) => {
       void this.#catalogueQueue.run(() => new Promise<void>((leave) => enter(leave)))
     })
-    const changed = this.#slots.run('other', async () => {
-      for (const name of (await this.#held.isReplaced()) ? STORE_DIRECTORIES : []) {
+    const changed = this.#writeLimiter.run('other', async () => {
+      for (const name of (await this.#swapGuard.isReplaced()) ? STORE_DIRECTORIES : []) {
         const path = `${this.#config.memberDir}/${name}`
-        if (await this.fs.exists(path)) throw this.#held.refusal(path)
+        if (await this.fs.exists(path)) throw this.#swapGuard.refusal(path)
       }
       await change(leaveQueue)
     })

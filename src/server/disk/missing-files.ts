@@ -64,7 +64,7 @@ export class MissingFiles {
   readonly #owners: Owners
   readonly #seen = new Map<string, Seen>()
   /** Open handles of the files that the member appends to, to detect their replacement. A replaced file stays here. */
-  readonly #held = new Map<string, TrackedDirectory>()
+  readonly #tracked = new Map<string, TrackedDirectory>()
   /** The store at the last check. A new store reuses the file names, so the state of the old files must be dropped. */
   #store: FileOwner | undefined
   #found: readonly Finding[] = []
@@ -112,7 +112,7 @@ export class MissingFiles {
   async close(): Promise<void> {
     this.#timer?.cancel()
     await this.hasAny()
-    for (const path of this.#held.keys()) await this.#release(path)
+    for (const path of this.#tracked.keys()) await this.#release(path)
   }
 
   async #check(): Promise<void> {
@@ -152,13 +152,13 @@ export class MissingFiles {
   async #keepOnly(files: readonly NeededFile[]): Promise<void> {
     const paths = new Set(files.flatMap(({ path, copy }) => [path, copy]))
     for (const path of this.#seen.keys()) if (!paths.has(path)) this.#seen.delete(path)
-    for (const path of this.#held.keys()) if (!paths.has(path)) await this.#release(path)
+    for (const path of this.#tracked.keys()) if (!paths.has(path)) await this.#release(path)
   }
 
   async #release(path: string): Promise<void> {
-    const held = this.#held.get(path)
-    this.#held.delete(path)
-    await held?.close()
+    const tracked = this.#tracked.get(path)
+    this.#tracked.delete(path)
+    await tracked?.close()
   }
 
   async #list(): Promise<NeededFile[]> {
@@ -197,10 +197,10 @@ export class MissingFiles {
   }
 
   async #identify({ path, isAppended = false }: NeededFile): Promise<Fault | undefined> {
-    const held = this.#held.get(path) ?? (isAppended ? await this.#env.directories.hold(path) : undefined)
-    if (held === undefined) return undefined
-    this.#held.set(path, held)
-    if (!(await held.isInPlace())) return 'replaced'
+    const tracked = this.#tracked.get(path) ?? (isAppended ? await this.#env.directories.hold(path) : undefined)
+    if (tracked === undefined) return undefined
+    this.#tracked.set(path, tracked)
+    if (!(await tracked.isInPlace())) return 'replaced'
     if (!isAppended) await this.#release(path)
     return undefined
   }

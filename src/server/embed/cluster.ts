@@ -22,7 +22,7 @@ export async function startCluster(size: number, options: ClusterOptions = {}): 
   if (!Number.isInteger(size) || size < 1 || size > 9) throw new RangeError('a cluster has 1 to 9 members')
   const clock = new AdvanceableClock(systemClock)
   let electing: Promise<void> | undefined
-  const hub = new InProcessNetwork(clock, (openMembers) => {
+  const network = new InProcessNetwork(clock, (openMembers) => {
     // Advance the clock instead of waiting for the first election.
     if (openMembers === size) electing ??= clock.advance(embedded[0]!.electionMs)
   })
@@ -40,11 +40,11 @@ export async function startCluster(size: number, options: ClusterOptions = {}): 
       dataDir: dataDir === IN_MEMORY_DATA_DIR ? IN_MEMORY_DATA_DIR : `${dataDir}/${name}`,
     })
     const storage = disk && { stores: new MemoryStores(disk), log: new MemoryLogs(disk) }
-    return new EmbeddedMember(config, { clock, logger: options.logger, storage, peers: hub, members: size })
+    return new EmbeddedMember(config, { clock, logger: options.logger, storage, peers: network, members: size })
   })
   const stop = async (): Promise<void> => {
     // Isolate first, so that the leader does not transfer leadership to a member that is stopping too.
-    for (const { id } of embedded) if (id !== undefined) hub.isolate(id)
+    for (const { id } of embedded) if (id !== undefined) network.isolate(id)
     await Promise.all([...embedded.map((member) => member.stop()), electing])
   }
   const { closeAtOnce, ...controls } = createControls({ members: embedded, clock, disk, stop })
@@ -56,13 +56,13 @@ export async function startCluster(size: number, options: ClusterOptions = {}): 
     throw failed.reason
   }
   const close = await startUnlessAborted(options.signal, start, controls.close, closeAtOnce)
-  const members = embedded.map((member) => clusterMember(member, hub))
+  const members = embedded.map((member) => clusterMember(member, network))
   return {
     ...controls,
     close,
     [Symbol.asyncDispose]: close,
     reset: async () => {
-      hub.rejoinAll()
+      network.rejoinAll()
       await Promise.all(embedded.map((member) => member.start()))
       await controls.reset()
     },
@@ -80,7 +80,7 @@ export async function startCluster(size: number, options: ClusterOptions = {}): 
   }
 }
 
-const clusterMember = (member: EmbeddedMember, hub: InProcessNetwork): ClusterMember => ({
+const clusterMember = (member: EmbeddedMember, network: InProcessNetwork): ClusterMember => ({
   name: member.name,
   get endpoint() {
     return member.clientUrls[0]!
@@ -95,15 +95,15 @@ const clusterMember = (member: EmbeddedMember, hub: InProcessNetwork): ClusterMe
   kill: async () => {
     const { id } = member
     if (id === undefined) return
-    hub.isolate(id)
+    network.isolate(id)
     await member.stop()
-    hub.rejoin(id)
+    network.rejoin(id)
   },
   start: () => member.start(),
   isolate: () => {
-    if (member.id !== undefined) hub.isolate(member.id)
+    if (member.id !== undefined) network.isolate(member.id)
   },
   rejoin: () => {
-    if (member.id !== undefined) hub.rejoin(member.id)
+    if (member.id !== undefined) network.rejoin(member.id)
   },
 })

@@ -10,19 +10,19 @@ import { InProcessNetwork } from './in-process-network.js'
 const [FROM, TO] = [memberId(1n), memberId(2n)]
 
 /** Sends three chunks. `steps` lists what the receiver has seen, and the end of the source. */
-function transfer(onChunk: (hub: InProcessNetwork, stop: AbortController) => void = () => undefined) {
-  const hub = new InProcessNetwork(quickClock(), () => undefined)
+function transfer(onChunk: (network: InProcessNetwork, stop: AbortController) => void = () => undefined) {
+  const network = new InProcessNetwork(quickClock(), () => undefined)
   const stop = new AbortController()
   const steps: string[] = []
   const beginSnapshot: PeerReceiver<raftpb.Message>['beginSnapshot'] = async () => ({
     write: async (chunk) => {
       steps.push(`chunk ${chunk[0]}`)
-      onChunk(hub, stop)
+      onChunk(network, stop)
     },
     finish: async () => void steps.push('finish'),
     abort: async () => void steps.push('abort'),
   })
-  const [sender, receiver] = [hub.connect(FROM), hub.connect(TO)]
+  const [sender, receiver] = [network.connect(FROM), network.connect(TO)]
   for (const end of [sender, receiver]) end.open({ beginSnapshot } as PeerReceiver<raftpb.Message>)
   const left = [1, 2, 3]
   const chunks: AsyncIterableIterator<Uint8Array> = {
@@ -34,7 +34,7 @@ function transfer(onChunk: (hub: InProcessNetwork, stop: AbortController) => voi
     },
   }
   const send = () => sender.sendSnapshot(messageOf(raftpb.Message, { from: FROM, to: TO }), chunks, stop.signal)
-  return { hub, steps, send }
+  return { network, steps, send }
 }
 
 t.test('delivers all chunks in order, and then finishes', async (t) => {
@@ -43,14 +43,14 @@ t.test('delivers all chunks in order, and then finishes', async (t) => {
 })
 
 t.test('closes the source when the receiver cannot be reached', async (t) => {
-  const { hub, send, steps } = transfer()
-  hub.isolate(TO)
+  const { network, send, steps } = transfer()
+  network.isolate(TO)
   t.same([await send(), steps], [false, ['source closed']])
 })
 
 t.test('ends both sides when the link is cut, the sender stops, or the receiver fails', async (t) => {
   for (const { send, steps } of [
-    transfer((hub) => hub.isolate(FROM)),
+    transfer((network) => network.isolate(FROM)),
     transfer((_, stop) => stop.abort()),
     transfer(() => {
       throw new Error('no space')

@@ -85,7 +85,7 @@ export class InProcessNetwork implements ProcessPeers {
 class HubEndpoint implements RaftNetwork {
   readonly services: readonly Service[] = []
   readonly onTraced: OnTraced
-  readonly #hub: InProcessNetwork
+  readonly #network: InProcessNetwork
   readonly #clock: Clock
   readonly #id: MemberId
   readonly #activeSinceMs = new Map<MemberId, number>()
@@ -94,8 +94,8 @@ class HubEndpoint implements RaftNetwork {
   /** Messages received in this turn. */
   #inbox: raftpb.Message[] = []
 
-  constructor(hub: InProcessNetwork, clock: Clock, id: MemberId, onTraced: OnTraced) {
-    this.#hub = hub
+  constructor(network: InProcessNetwork, clock: Clock, id: MemberId, onTraced: OnTraced) {
+    this.#network = network
     this.#clock = clock
     this.#id = id
     this.onTraced = onTraced
@@ -103,17 +103,17 @@ class HubEndpoint implements RaftNetwork {
 
   open(receiver: PeerReceiver<raftpb.Message>): void {
     this.#receiver = receiver
-    this.#hub.opened(this.#id, this)
+    this.#network.opened(this.#id, this)
   }
 
   send(messages: readonly raftpb.Message[]): void {
     for (const message of messages) {
-      if (this.#peers.some(({ id }) => id === message.to)) this.#hub.reach(this.#id, message.to)?.deliver(message)
+      if (this.#peers.some(({ id }) => id === message.to)) this.#network.reach(this.#id, message.to)?.deliver(message)
     }
   }
 
   sendTraced(request: quoratepeer.TracedRequest): void {
-    for (const { id } of this.#peers) if (id !== this.#id) this.#hub.reach(this.#id, id)?.onTraced?.(request)
+    for (const { id } of this.#peers) if (id !== this.#id) this.#network.reach(this.#id, id)?.onTraced?.(request)
   }
 
   deliver(message: raftpb.Message): void {
@@ -123,7 +123,7 @@ class HubEndpoint implements RaftNetwork {
       const messages = this.#inbox
       this.#inbox = []
       // Drop messages whose link was cut in the meantime.
-      this.#receiver?.onMessages(messages.filter(({ from }) => this.#hub.reach(from, this.#id) === this))
+      this.#receiver?.onMessages(messages.filter(({ from }) => this.#network.reach(from, this.#id) === this))
     })
   }
 
@@ -142,7 +142,7 @@ class HubEndpoint implements RaftNetwork {
 
   /** Updates which members are reachable. */
   refresh(): void {
-    const up = new Set(this.#peers.map(({ id }) => id).filter((id) => this.#hub.reach(this.#id, id) !== undefined))
+    const up = new Set(this.#peers.map(({ id }) => id).filter((id) => this.#network.reach(this.#id, id) !== undefined))
     for (const id of this.#activeSinceMs.keys()) {
       if (up.has(id)) continue
       this.#activeSinceMs.delete(id)
@@ -156,24 +156,25 @@ class HubEndpoint implements RaftNetwork {
     chunks: AsyncIterable<Uint8Array>,
     signal: AbortSignal,
   ): Promise<boolean> {
-    const reach = (): HubEndpoint | undefined => (signal.aborted ? undefined : this.#hub.reach(this.#id, message.to))
-    const receipt = await reach()
+    const reach = (): HubEndpoint | undefined =>
+      signal.aborted ? undefined : this.#network.reach(this.#id, message.to)
+    const writer = await reach()
       ?.beginSnapshot(message)
       .catch(() => undefined)
-    if (receipt === undefined) {
+    if (writer === undefined) {
       await chunks[Symbol.asyncIterator]().return?.()
       return false
     }
     try {
       for await (const chunk of chunks) {
         if (reach() === undefined) throw new PeerUnavailable('the link was cut')
-        await receipt.write(chunk)
+        await writer.write(chunk)
         await this.#clock.yieldTurn()
       }
-      await receipt.finish()
+      await writer.finish()
       return true
     } catch {
-      await receipt.abort().catch(() => undefined)
+      await writer.abort().catch(() => undefined)
       return false
     }
   }
@@ -183,7 +184,7 @@ class HubEndpoint implements RaftNetwork {
   }
 
   async query<Req, Res>(to: MemberId, method: QueryMethod<Req, Res>, request: Req, timeoutMs: number): Promise<Res> {
-    const service = this.#hub.reach(this.#id, to) === undefined ? undefined : this.#hub.queryService(to)
+    const service = this.#network.reach(this.#id, to) === undefined ? undefined : this.#network.queryService(to)
     const served = service?.methods.find(({ name }) => name === method.name)
     if (served?.kind !== 'unary') throw new PeerUnavailable(`member ${to.toString(16)} is unreachable`)
     const sent = method.request.encode(request)
@@ -216,7 +217,7 @@ class HubEndpoint implements RaftNetwork {
   }
 
   async close(): Promise<void> {
-    this.#hub.closed(this.#id, this)
+    this.#network.closed(this.#id, this)
     this.#receiver = undefined
   }
 }

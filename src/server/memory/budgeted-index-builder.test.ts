@@ -32,10 +32,10 @@ void t.test('a store that cannot fit names the memory for all of its keys', asyn
 
 void t.test('a store beyond its share loads, and no second index is built beside it', async (t) => {
   const memory = within({ availableBytes: 140 * MIB })
-  const restored = await memory.load(backend)
-  t.equal(restored.index.records.size, KEYS)
-  t.equal(restored.log.rows.cacheBytesMax < 6 * MIB, true, 'with the cache of the budget')
-  memory.use(restored)
+  const rebuilder = await memory.load(backend)
+  t.equal(rebuilder.index.records.size, KEYS)
+  t.equal(rebuilder.log.rows.cacheBytesMax < 6 * MIB, true, 'with the cache of the budget')
+  memory.use(rebuilder)
   const arriving = memory.begin(backend)
   let fits = true
   await arriving.scan(() => (fits &&= memory.check(arriving)))
@@ -47,10 +47,10 @@ void t.test('the row cache evicts when another holder needs its memory, and grow
   const process = { availableBytes: 2 ** 32, heapLimitBytes: 2 ** 32, share: 1, residentBytes: () => 0 }
   const budget = new MemoryBudget(config, { ...process, source: 'cgroup' })
   const memory = new BudgetedIndexBuilder(budget, silentLogger)
-  const restored = await memory.load(backend)
-  memory.use(restored)
+  const rebuilder = await memory.load(backend)
+  memory.use(rebuilder)
   const readAll = (): void => {
-    for (let i = 0; i < KEYS; i++) restored.log.tryRead(i + 2, 0)
+    for (let i = 0; i < KEYS; i++) rebuilder.log.tryRead(i + 2, 0)
   }
   readAll()
   t.ok(budget.heldBy('row_cache') > 8 * MIB)
@@ -66,9 +66,9 @@ void t.test('the row cache evicts when another holder needs its memory, and grow
 
 void t.test('an index that does not fit alone is given up', async (t) => {
   const memory = within({ availableBytes: 115 * MIB })
-  const arriving = memory.begin(backend)
+  const rebuilder = memory.begin(backend)
   await t.rejects(
-    arriving.scan(() => memory.check(arriving)),
+    rebuilder.scan(() => memory.check(rebuilder)),
     /new store: so far the process needs about 1\d\dMiB/,
   )
 })

@@ -59,9 +59,9 @@ export class BudgetedIndexBuilder implements IndexBuilder {
     this.#current?.log.ageCaches()
   }
 
-  /** Makes `restored` the index in use. */
-  use(restored: IndexRebuilder, leases = this.#leases): void {
-    this.#current = restored
+  /** Makes `rebuilder` the index in use. */
+  use(rebuilder: IndexRebuilder, leases = this.#leases): void {
+    this.#current = rebuilder
     this.#leases = leases
     this.#arriving = undefined
     this.#resizeCaches()
@@ -92,14 +92,14 @@ export class BudgetedIndexBuilder implements IndexBuilder {
   }
 
   begin(backend: Backend): IndexRebuilder {
-    const restore = this.#restore(backend, true)
-    this.#arriving = new WeakRef(restore)
-    return restore
+    const rebuilder = this.#newRebuilder(backend, true)
+    this.#arriving = new WeakRef(rebuilder)
+    return rebuilder
   }
 
-  check(arriving: IndexRebuilder): boolean {
+  check(rebuilder: IndexRebuilder): boolean {
     const own = this.size()
-    const both = add(own, sizeOf(arriving))
+    const both = add(own, sizeOf(rebuilder))
     const { bytes, heapBytes } = this.#budget.twoIndexesMax
     const shortage = this.#shortage(both)
     const fits = this.#budget.accounts.snapshots.fits(0)
@@ -113,17 +113,17 @@ export class BudgetedIndexBuilder implements IndexBuilder {
   }
 
   async #scan(backend: Backend, indexesAtOnce: boolean): Promise<IndexRebuilder> {
-    const restore = this.#restore(backend, indexesAtOnce)
+    const rebuilder = this.#newRebuilder(backend, indexesAtOnce)
     let hintBytes = 0
-    await restore.scan((hints) => {
+    await rebuilder.scan((hints) => {
       hintBytes += lengthOf(hints)
-      const sorting = indexesAtOnce ? 0 : restore.index.records.size * SORTING_BYTES
-      const size = add(sizeOf(restore), { bytes: sorting, heapBytes: sorting })
+      const sorting = indexesAtOnce ? 0 : rebuilder.index.records.size * SORTING_BYTES
+      const size = add(sizeOf(rebuilder), { bytes: sorting, heapBytes: sorting })
       // Give up the fast method early: the abandoned index remains as garbage while the second attempt builds another.
       const isTooLarge = !indexesAtOnce && size.bytes > this.#budget.shares.key_index
       if (isTooLarge || this.#shortage(size) !== undefined) throw new DoesNotFit(size, hintBytes)
     })
-    return restore
+    return rebuilder
   }
 
   #resizeCaches(): void {
@@ -131,7 +131,7 @@ export class BudgetedIndexBuilder implements IndexBuilder {
     this.#current?.log.resizeCaches(shares.row_cache * part, shares.row_slots * part, shares.page_lists * part)
   }
 
-  #restore(backend: Backend, indexesAtOnce: boolean): IndexRebuilder {
+  #newRebuilder(backend: Backend, indexesAtOnce: boolean): IndexRebuilder {
     const { shares } = this.#budget
     const rowMemory = new RowMemory(shares.row_slots)
     return new IndexRebuilder(backend, {
@@ -177,10 +177,10 @@ class DoesNotFit extends Error {
   }
 }
 
-const sizeOf = (restore: IndexRebuilder | undefined, leases?: LeaseCounts): IndexSize =>
-  restore === undefined
+const sizeOf = (rebuilder: IndexRebuilder | undefined, leases?: LeaseCounts): IndexSize =>
+  rebuilder === undefined
     ? NO_INDEX
-    : indexSize(restore.index, restore.log, leases ?? { size: 0, attachedKeys: restore.leasedKeys })
+    : indexSize(rebuilder.index, rebuilder.log, leases ?? { size: 0, attachedKeys: rebuilder.leasedKeys })
 
 const add = (a: IndexSize, b: IndexSize): IndexSize => ({
   bytes: a.bytes + b.bytes,

@@ -8,9 +8,9 @@ import { ClientHttpDispatcher, HELD_MAX, PAUSED_REQUEST_MS_MAX } from './client-
 
 async function open(t: Test) {
   const clock = new HandClock()
-  const pages = new ClientHttpDispatcher(clock)
+  const dispatcher = new ClientHttpDispatcher(clock)
   const arrived: Socket[] = []
-  const server = createServer(pages.respond).on('request', ({ socket }) => arrived.push(socket))
+  const server = createServer(dispatcher.respond).on('request', ({ socket }) => arrived.push(socket))
   await once(server.listen(0, '127.0.0.1'), 'listening')
   t.teardown(() => server.close().closeAllConnections())
   const { port } = server.address() as AddressInfo
@@ -24,17 +24,17 @@ async function open(t: Test) {
     const response = await fetch(`http://127.0.0.1:${port}`, { ...init, headers: { 'user-agent': agent } })
     return [response.status, await response.json()]
   }
-  return { clock, pages, arrived, pipeline, ask }
+  return { clock, dispatcher, arrived, pipeline, ask }
 }
 
 t.test('passes requests on in their order, except those whose client has left', async (t) => {
-  const { pages, arrived, pipeline } = await open(t)
+  const { dispatcher, arrived, pipeline } = await open(t)
   const leaving = await pipeline('/a', '/b')
   await pipeline('/c', '/d')
   leaving.destroy()
   await until(() => arrived[0]!.destroyed)
   const served: unknown[] = []
-  pages.use(({ url }) => void served.push(url))
+  dispatcher.use(({ url }) => void served.push(url))
   await pipeline('/e')
   t.same(served, ['/c', '/d', '/e'])
 })
@@ -49,7 +49,7 @@ t.test('refuses the oldest request at the limit, in the form that its client rea
 })
 
 t.test('refuses a large request after a long wait, since its client may have left unseen', async (t) => {
-  const { clock, pages, arrived, ask } = await open(t)
+  const { clock, dispatcher, arrived, ask } = await open(t)
   const post = (bytes: number) => ask('curl', { method: 'POST', body: 'x'.repeat(bytes) })
   const paused = (): number => arrived.filter((socket) => socket.isPaused()).length
   const calls = [post(300_000), post(100)]
@@ -57,7 +57,7 @@ t.test('refuses a large request after a long wait, since its client may have lef
   clock.skip(PAUSED_REQUEST_MS_MAX + 1)
   calls.push(post(300_000))
   await until(() => paused() === 2)
-  pages.use((_, response) => response.end('{}'))
+  dispatcher.use((_, response) => response.end('{}'))
   t.same(await Promise.all(calls), [
     [503, { code: 14, message: 'the member is starting' }],
     [200, {}],
@@ -66,10 +66,10 @@ t.test('refuses a large request after a long wait, since its client may have lef
 })
 
 t.test('refuses all at a stop', async (t) => {
-  const { pages, arrived, ask } = await open(t)
+  const { dispatcher, arrived, ask } = await open(t)
   const early = ask('curl')
   await until(() => arrived.length === 1)
-  pages.close()
+  dispatcher.close()
   for (const call of [early, ask('curl')])
     t.same(await call, [503, { code: 14, message: 'etcdserver: server stopped' }])
 })

@@ -92,7 +92,7 @@ export function clientEndpoints(
   monitoring: MonitoringDeps,
   logger: Logger,
   gateway: HttpPathHandler | undefined,
-  recentFigures: ChartHistory,
+  chartHistory: ChartHistory,
 ): ClientHttpDeps {
   return {
     ...monitoring,
@@ -112,7 +112,7 @@ export function clientEndpoints(
     }),
     gateway,
     statusPage: config.flags['enable-ui']
-      ? { logger, clientUrls: () => clientUrlsOf(member), recentFigures }
+      ? { logger, clientUrls: () => clientUrlsOf(member), chartHistory }
       : undefined,
   }
 }

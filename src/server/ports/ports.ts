@@ -34,7 +34,7 @@ export interface Ports {
   /** Listeners of `--listen-client-http-urls`. Without any, HTTP shares `client` with gRPC. */
   readonly http: ServicePort
   /** Handler of clients' HTTP requests, on the port `http` or `client`. */
-  readonly pages: ClientHttpDispatcher
+  readonly dispatcher: ClientHttpDispatcher
   readonly metrics: ServicePort
   /** TLS for connections to other members. */
   readonly dial: PeerDialTls
@@ -96,7 +96,7 @@ export async function openPorts(
     metrics: await bind('metrics', config.flags['listen-metrics-urls'], clientTls.metrics),
     // Registered last, so that it closes first. Otherwise the closing ports would wait for the requests that it has
     // queued.
-    pages: resources.use(new ClientHttpDispatcher(env.clock)),
+    dispatcher: resources.use(new ClientHttpDispatcher(env.clock)),
     dial: peerTls.dial,
   }
 }
@@ -122,7 +122,7 @@ export const grpcOptions = (
   invoker,
   clock,
   receiveBytesMax: config.maxRequestBytes + GRPC_OVERHEAD_BYTES,
-  partialRequestBytes: memory.accounts.partial_requests.terms.ceilingBytes(),
+  partialRequestBytes: memory.accounts.partial_requests.options.ceilingBytes(),
   sendQueueBytes: memory.shares.send_queues,
   concurrentStreamsMax: config.flags['max-concurrent-streams'],
   keepaliveTimeMs: config.grpcKeepaliveIntervalMs,

@@ -69,9 +69,9 @@ export function serveWhileWaiting(
   config: ServerConfig,
   { env, ports, monitoring }: Pick<StartContext, 'env' | 'ports' | 'monitoring'>,
 ): void {
-  const { hold, respond: http } = ports.pages
+  const { hold, respond: http } = ports.dispatcher
   const held = findsClusterAutomatically(config) ? 'calls' : 'all'
-  ports.pages.use(createWaitingHandler(monitoring, httpAccessOptions(config, env.logger), hold, held))
+  ports.dispatcher.use(createWaitingHandler(monitoring, httpAccessOptions(config, env.logger), hold, held))
   ports.client.serve({ grpc: 'later', http: ports.http.listeners.length > 0 ? undefined : http })
   serveHttp(ports.http, http, config, env)
 }

@@ -42,9 +42,9 @@ export async function serveClients(
     resources.defer(watchRootPassword({ authStore, hasher, read, clock, eventHistory, logger, metrics: env.metrics }))
   }
   const gateway = createGateway(context, invoker, member)
-  const figures = recordFigures(context)
+  const chartHistory = recordFigures(context)
   const profiles = createProfiles(context)
-  const endpoints = clientEndpoints(config, member, monitoring, logger, gateway?.respond, figures)
+  const endpoints = clientEndpoints(config, member, monitoring, logger, gateway?.respond, chartHistory)
   const pages = createClientHandler({ ...endpoints, profiles: profiles?.respond })
   // Clients close before the member, so that their calls can still complete.
   resources.defer(async () => {
@@ -55,7 +55,7 @@ export async function serveClients(
   // At shutdown, transfer the leadership first, so that the cluster does not wait while this member's clients
   // disconnect.
   resources.defer(() => member.handOver())
-  const http = ports.http.listeners.length > 0 ? undefined : ports.pages.respond
+  const http = ports.http.listeners.length > 0 ? undefined : ports.dispatcher.respond
   const grpc = createGrpcServer({
     ...grpcOptions(invoker, config, env),
     http,
@@ -65,9 +65,9 @@ export async function serveClients(
     onFlood: refusalCounter(env, 'flood', 'connections'),
   })
   meterClients(env.memory, grpc, gateway)
-  ports.pages.use(pages)
+  ports.dispatcher.use(pages)
   ports.client.serve({ grpc, http })
-  serveHttp(ports.http, ports.pages.respond, config, env)
+  serveHttp(ports.http, ports.dispatcher.respond, config, env)
   return channel
 }
 
@@ -79,7 +79,7 @@ function createGateway({ config, env }: StartContext, invoker: Invoker, member: 
     clock,
     logger,
     receiveBytesMax: config.maxRequestBytes + GRPC_OVERHEAD_BYTES,
-    partialRequestBytes: memory.accounts.partial_requests.terms.ceilingBytes(),
+    partialRequestBytes: memory.accounts.partial_requests.options.ceilingBytes(),
     memory: gatewayMemory(memory),
     gatheredBytes: memory.shares.send_queues,
     usesCommonNames: () => config.tls.client.clientCertAuth && member.state.authStore.enabled,
@@ -103,10 +103,10 @@ function createProfiles({ config, env: { clock, logger, loadProfiler } }: StartC
 
 /** Samples the metrics periodically from the start on, for the charts of the status page. */
 function recordFigures({ config, env: { clock, metrics }, resources }: StartContext): ChartHistory {
-  const figures = new ChartHistory(metrics)
+  const chartHistory = new ChartHistory(metrics)
   if (config.flags['enable-ui']) {
-    const timer = clock.every(CHART_SAMPLE_INTERVAL_MS, () => figures.take(clock.wallMs()))
+    const timer = clock.every(CHART_SAMPLE_INTERVAL_MS, () => chartHistory.take(clock.wallMs()))
     resources.defer(() => timer.cancel())
   }
-  return figures
+  return chartHistory
 }

@@ -1,11 +1,11 @@
 // Decides which cluster a member belongs to, and under which ID. Its data directory says so, and without data its flags.
 // Four parts cover the cases in which those do not suffice:
 //
-//   part        answers                                                   used
-//   known       has this member's cluster existed, and with which token?  always
-//   formation   is there a cluster to join, or do we bootstrap one?       with --initial-cluster-state=auto or join
-//   firstState  does a new cluster begin empty, or from a backup?         with --quorate-restore-from
-//   rebuild     must the member give up its data and its ID?              after corruption, loss or removal
+//   part            answers                                                   used
+//   known           has this member's cluster existed, and with which token?  always
+//   formation       is there a cluster to join, or do we bootstrap one?       with --initial-cluster-state=auto or join
+//   initialRestore  does a new cluster begin empty, or from a backup?         with --quorate-restore-from
+//   rebuild         must the member give up its data and its ID?              after corruption, loss or removal
 //
 // The choice is made while the data is opened (../bootstrap/run.ts), but is final only once the cluster has accepted
 // the member. So a start calls, in this order:
@@ -37,23 +37,23 @@ export class ClusterChoice {
   /** Endpoints of the peer port by which other members find the cluster. */
   readonly pages: ReadonlyMap<string, HttpHandler>
   readonly #context: StartContext
-  readonly #fetch: PeerHttpGet
+  readonly #httpGet: PeerHttpGet
   readonly #formation: ClusterFormation | undefined
-  readonly #firstState: InitialRestore | undefined
+  readonly #initialRestore: InitialRestore | undefined
   readonly #rebuild: SelfReplacement
   #isJoining = false
 
   constructor(context: StartContext) {
     const { config, env, dataDir, dial, report, eventHistory, resources } = context
     this.#context = context
-    const fetch = (this.#fetch = peerHttpGetter(config, env, dial))
+    const httpGet = (this.#httpGet = peerHttpGetter(config, env, dial))
     const onProgress = (): void => report.progress()
-    const firstState = (this.#firstState =
+    const initialRestore = (this.#initialRestore =
       config.restoreFrom === ''
         ? undefined
         : new InitialRestore(config, env, { eventHistory, stores: dataDir.stores, onProgress }))
-    const known = (this.known = resources.use(new KnownCluster(config, env, fetch, dataDir.isOnDisk)))
-    const formationParts = { fetch, eventHistory, known, firstState, onWaiting: () => report.waiting() }
+    const known = (this.known = resources.use(new KnownCluster(config, env, httpGet, dataDir.isOnDisk)))
+    const formationParts = { httpGet, eventHistory, known, initialRestore, onWaiting: () => report.waiting() }
     this.#formation = findsClusterAutomatically(config) ? new ClusterFormation(config, env, formationParts) : undefined
     const pages = (this.pages = new Map([known.page]))
     if (this.#formation !== undefined) pages.set(PROBE_PATH, this.#formation.page)
@@ -61,7 +61,7 @@ export class ClusterChoice {
     // empty member has nothing to lose, so it accepts any origin.
     const origin = (): Origin => (dataDir.wasBlank ? 'unknown' : dataDir.origin)
     this.#rebuild = new SelfReplacement(config, env, {
-      fetch: rejectOtherOrigins(fetch, origin),
+      httpGet: rejectOtherOrigins(httpGet, origin),
       eventHistory,
       ask: (as, to, method, request, timeoutMs) =>
         queryPeer({ ...networkOptions(config, env, as, dial), origin: origin() }, to, method, request, timeoutMs),
@@ -90,10 +90,10 @@ export class ClusterChoice {
     const parts = {
       known: this.known,
       formation: this.#formation,
-      firstState: this.#firstState,
+      initialRestore: this.#initialRestore,
       rebuild: this.#rebuild,
     }
-    const around = { dataDir, report, indexes, onRows, fetch: this.#fetch, witnessStore }
+    const around = { dataDir, report, indexes, onRows, httpGet: this.#httpGet, witnessStore }
     const data = await bootstrap(config, env, { ...parts, ...around }, resources)
     await dataDir.space?.hold([config.memberDir, config.snapDir, config.walDir])
     await this.known.adopt(data.started)
@@ -119,7 +119,7 @@ export class ClusterChoice {
         env.logger.error('failed to finish rebuilding this member', { error })
       })
       .finally(() => (this.#isJoining = false))
-    if (!member.isClosing) void this.#firstState?.recordOrder()
+    if (!member.isClosing) void this.#initialRestore?.recordOrder()
     if (!member.isClosing) await this.known.track(member)
   }
 }

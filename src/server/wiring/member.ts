@@ -283,18 +283,18 @@ export class MemberWiring {
     const receiver = peerReceiverFor(member)
     // Skip the check for a lost disk in an in-process cluster, which has neither handshakes nor peer ports.
     if (env.peers !== undefined) return receiver
-    const fetch = peerHttpGetter(config, env, dial)
+    const httpGet = peerHttpGetter(config, env, dial)
     const urlsOf = (id: MemberId): readonly string[] =>
       member.state.membership.get(id)?.peerUrls ??
       this.#data.started.remotes.find((remote) => remote.id === id)?.urls ??
       otherPeerUrls([], config)
     const check = (this.#lostDisk = new LostDiskCheck({
       self: member.id,
-      log: member.cluster.firstContact,
+      log: member.cluster.blankLogTracker,
       receiver,
       logger: env.logger,
       membersAt: async (id) =>
-        (await fetchClusterWithId(hexId(member.clusterId), urlsOf(id), MEMBER_LIST_TIMEOUT_MS, fetch))?.members,
+        (await fetchClusterWithId(hexId(member.clusterId), urlsOf(id), MEMBER_LIST_TIMEOUT_MS, httpGet))?.members,
       onLost: (error) => this.#end(error),
     }))
     resources.defer(() => check.close())

@@ -110,7 +110,7 @@ export function networkOptions(
 export const peerHttpGetter =
   ({ peerLocalAddress }: ServerConfig, { clock, peers, sockets }: ServerEnvironment, dial: PeerDialTls): PeerHttpGet =>
   async (url, page, limitMs) => {
-    if (peers?.fetchPage !== undefined) return peers.fetchPage(url, page, limitMs)
+    if (peers?.httpGet !== undefined) return peers.httpGet(url, page, limitMs)
     if (peers !== undefined) throw new Error('members of one process have no peer HTTP endpoints')
     return getFromMemberAfterLookup(url, page, limitMs, {
       ...(/^(?:https|unixs):/.test(url) ? peerRequestOptions(dial) : { agent: plainAgent(sockets) }),
@@ -159,16 +159,21 @@ export interface LinksBody {
   readonly witness?: { readonly state: string; readonly text: string }
 }
 
-export function linksPage(member: Member, { survey }: RaftNetwork, leaderPriority: number, origin: Origin): LinksBody {
+export function linksPage(
+  member: Member,
+  { linkInspector }: RaftNetwork,
+  leaderPriority: number,
+  origin: Origin,
+): LinksBody {
   const { reportedVersion } = member.cluster
   const { witness } = member
-  const links = survey?.links().map(({ id, isEtcd, works, dialError, tunnelError = '', detour, dialedAt }) => {
+  const links = linkInspector?.links().map(({ id, isEtcd, works, dialError, tunnelError = '', detour, dialedAt }) => {
     const { name = '', peerUrls: urls = [] } = member.state.membership.get(id) ?? {}
     const link = { id: hexId(id), name, urls, isEtcd, works, dialError, detour, dialsUs: dialedAt !== undefined }
     return tunnelError === '' ? link : { ...link, tunnelError }
   })
   const nameOf = (id: MemberId): string => member.state.membership.get(id)?.name || hexId(id)
-  const originMismatches = (survey?.links() ?? []).flatMap(({ id, otherOrigin }) =>
+  const originMismatches = (linkInspector?.links() ?? []).flatMap(({ id, otherOrigin }) =>
     otherOrigin ? [`${nameOf(member.id)} ${originText(origin)}, but ${nameOf(id)} ${originText(otherOrigin)}`] : [],
   )
   return {

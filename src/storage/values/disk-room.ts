@@ -38,14 +38,14 @@ export class UpkeepSpaceMeter {
   }
 
   /** @throws NoRoom unless a step may write `bytes` of rows */
-  mustFitStep(room: UpkeepSpace, bytes: number): void {
-    this.mustFit(room, bytes * growth)
+  mustFitStep(space: UpkeepSpace, bytes: number): void {
+    this.mustFit(space, bytes * growth)
   }
 
   /** @throws NoRoom unless `bytes` of files fit */
-  mustFit(room: UpkeepSpace, bytes: number): void {
-    if (this.fits(room, bytes)) return
-    throw this.refusal(`the next step needs ${Math.ceil(bytes)} bytes, and ${room.freeBytes} are free`)
+  mustFit(space: UpkeepSpace, bytes: number): void {
+    if (this.fits(space, bytes)) return
+    throw this.refusal(`the next step needs ${Math.ceil(bytes)} bytes, and ${space.freeBytes} are free`)
   }
 
   fits({ freeBytes }: UpkeepSpace, bytes: number): boolean {

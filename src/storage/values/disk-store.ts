@@ -75,7 +75,7 @@ export class DiskStore implements Backend {
   readonly #catalogue: Backend
   readonly #options: DiskStoreOptions
   readonly #directory: string
-  readonly #room: UpkeepSpaceMeter
+  readonly #spaceMeter: UpkeepSpaceMeter
   readonly #log: ValueLog
   readonly #upkeep: ValueFileUpkeep
   readonly #fetches: FetchQueue
@@ -89,15 +89,15 @@ export class DiskStore implements Backend {
     this.#catalogue = catalogue
     this.#options = options
     this.#directory = directory
-    this.#room = new UpkeepSpaceMeter(directory, fileBytes, freeBytes)
+    this.#spaceMeter = new UpkeepSpaceMeter(directory, fileBytes, freeBytes)
     this.#fetches = new FetchQueue(clock, () => this.#upkeep.noteReleased())
-    const pace = new IncrementalSyncer(clock)
-    this.#log = new ValueLog(catalogue, { fs, pace, logger, hintOf, directory, onCorruption }, fileBytes)
+    const syncer = new IncrementalSyncer(clock)
+    this.#log = new ValueLog(catalogue, { fs, syncer, logger, hintOf, directory, onCorruption }, fileBytes)
     this.#upkeep = new ValueFileUpkeep(this.#log, {
       clock,
       logger,
       renewal,
-      room: this.#room,
+      spaceMeter: this.#spaceMeter,
       deadBytesMin: fileBytes / 16,
     })
   }
@@ -174,12 +174,12 @@ export class DiskStore implements Backend {
     lo: Uint8Array,
     hi: Uint8Array | undefined,
     sliceBytes = SLICE_BYTES,
-    take?: BufferAllocator,
+    allocate?: BufferAllocator,
     wanted?: readonly Uint8Array[],
   ): AsyncIterable<BackendSlice> {
     if (bucket !== 'key') return this.#catalogue.scan(bucket, lo, hi, sliceBytes)
     const view = this.#valueView()
-    return closing(view, view.scan(lo, hi, sliceBytes, take, wanted))
+    return closing(view, view.scan(lo, hi, sliceBytes, allocate, wanted))
   }
 
   hints(): AsyncIterable<readonly Uint8Array[]> {
@@ -214,7 +214,7 @@ export class DiskStore implements Backend {
     // Check the space first, because LevelDB refuses all further writes once one has failed. Its compaction copies the
     // tables, and re-encrypting the rows may take as much again.
     const neededBytes = (renewal === undefined ? 1 : 2) * (await this.#catalogueBytes())
-    this.#room.mustFit(await this.#room.measure(), neededBytes)
+    this.#spaceMeter.mustFit(await this.#spaceMeter.measure(), neededBytes)
     // Rewriting a corrupt row would give it a valid checksum.
     await this.#verifyCatalogue()
     for (const bucket of BUCKETS) {
@@ -232,7 +232,7 @@ export class DiskStore implements Backend {
 
   /** Returns 0 if the disk is nearly full, or if its free space cannot be measured. */
   spareBytes(): Promise<number> {
-    return this.#room.measure().then(
+    return this.#spaceMeter.measure().then(
       ({ isTight, stepBytes }) => (isTight ? 0 : stepBytes),
       () => 0,
     )

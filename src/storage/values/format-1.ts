@@ -43,19 +43,19 @@ export async function surveyFormat1(
   catalogue: Backend,
   hintOf: HintExtractor,
   onProgress: () => void,
-): Promise<{ meta: Row[]; volume: { rows: number; valueBytes: number; hintBytes: number } }> {
-  const volume = { rows: 0, valueBytes: 0, hintBytes: 0 }
+): Promise<{ meta: Row[]; rowTotals: { rows: number; valueBytes: number; hintBytes: number } }> {
+  const rowTotals = { rows: 0, valueBytes: 0, hintBytes: 0 }
   let meta: Row | undefined
   for await (const slice of oldRows(catalogue)) {
     meta = slice.findLast(isMetaRow) ?? meta
     for (const row of slice.filter((row) => !isMetaRow(row))) {
-      volume.rows++
-      volume.valueBytes += row.value.length
-      volume.hintBytes += hintOf(row).length
+      rowTotals.rows++
+      rowTotals.valueBytes += row.value.length
+      rowTotals.hintBytes += hintOf(row).length
     }
     onProgress()
   }
-  return { meta: decodeMetaRows(meta?.value ?? EMPTY_BYTES), volume }
+  return { meta: decodeMetaRows(meta?.value ?? EMPTY_BYTES), rowTotals }
 }
 
 /** Copies all revisions to value files, and commits them with one final batch. A crash before that leaves format 1. */

@@ -18,7 +18,7 @@ const DISKS = {
 /** Syncs a small batch, and returns a function that writes large ones for 10 s. */
 async function startedOn(disk: Disk) {
   let [nowMs, unsynced, partBytesMax] = [0, 1, 0]
-  const pace = new IncrementalSyncer({ monotonicMs: () => nowMs })
+  const syncer = new IncrementalSyncer({ monotonicMs: () => nowMs })
   const file = {
     write: async ({ length }: Uint8Array) => (unsynced += length),
     syncData: async () => {
@@ -27,7 +27,7 @@ async function startedOn(disk: Disk) {
       unsynced = 0
     },
   } as never
-  await pace.sync(file, unsynced)
+  await syncer.sync(file, unsynced)
   return async (next: Disk) => {
     disk = next
     partBytesMax = 0
@@ -35,10 +35,10 @@ async function startedOn(disk: Disk) {
     let batches = 0
     for (; nowMs < startedMs + 10_000; batches++) {
       for (let offset = 0; offset < BATCH_BYTES; offset += MB, unsynced += MB) {
-        if (pace.isDue(unsynced, BATCH_BYTES)) await pace.sync(file, unsynced)
-        if (unsynced === 0) await pace.maybeProbe(file, offset, BATCH_BYTES)
+        if (syncer.isDue(unsynced, BATCH_BYTES)) await syncer.sync(file, unsynced)
+        if (unsynced === 0) await syncer.maybeProbe(file, offset, BATCH_BYTES)
       }
-      await pace.sync(file, unsynced)
+      await syncer.sync(file, unsynced)
     }
     return { batchMs: (nowMs - startedMs) / batches, partBytesMax }
   }

@@ -101,7 +101,7 @@ export class ValueView {
     lo: Uint8Array,
     hi: Uint8Array | undefined,
     sliceBytes: number,
-    take?: BufferAllocator,
+    allocate?: BufferAllocator,
     wanted?: readonly Uint8Array[],
   ): AsyncGenerator<BackendSlice> {
     const pieces = this.#pieces(
@@ -116,7 +116,7 @@ export class ValueView {
       while (ahead.length < PIECES_MAX) {
         const { done, value: runs } = pieces.next()
         if (done === true) break
-        ahead.push(this.#track(() => readPiece(runs, take)))
+        ahead.push(this.#track(() => readPiece(runs, allocate)))
       }
       const rows = await ahead.shift()
       if (rows === undefined) break
@@ -200,9 +200,9 @@ export class ValueView {
 }
 
 /** Reads one run after the other, and returns their rows in key order. */
-async function readPiece(runs: readonly Run[], take?: BufferAllocator): Promise<Row[]> {
+async function readPiece(runs: readonly Run[], allocate?: BufferAllocator): Promise<Row[]> {
   const rows = new Array<Row>(runs.reduce((sum, { records }) => sum + records.length, 0))
   for (const { file, records, places } of runs)
-    for (const [i, row] of (await file.read(records, take)).entries()) rows[places[i]!] = row
+    for (const [i, row] of (await file.read(records, allocate)).entries()) rows[places[i]!] = row
   return rows
 }

@@ -85,7 +85,7 @@ export class SealedRows implements Backend {
     lo: Uint8Array,
     hi: Uint8Array | undefined,
     sliceBytes?: number,
-    _take?: BufferAllocator,
+    _allocate?: BufferAllocator,
     wanted?: readonly Uint8Array[],
   ): AsyncIterable<BackendSlice> {
     if (hasNames(bucket)) return this.#scan(this.#store, bucket, lo, hi, sliceBytes)

@@ -23,7 +23,7 @@ export interface StoreSurvey {
   /** Reads a row of the bucket `meta`. An encrypted store shows none without its keys. */
   readonly meta: (key: Uint8Array) => Uint8Array | undefined
   /** Revisions that an upgrade or the encryption has to copy; none if neither is due. */
-  readonly volume: StoreRowTotals
+  readonly rowTotals: StoreRowTotals
 }
 
 export const NO_ROW_TOTALS: StoreRowTotals = { rows: 0, valueBytes: 0, hintBytes: 0 }
@@ -33,7 +33,7 @@ const ROW_BYTES = 2 * (HEAD_BYTES + 17)
 /** Overhead of three sealed messages: the value, and the hint in both files. */
 const SEALING_BYTES = 170
 
-/** Returns the size of the value files and indexes for a volume. */
+/** Returns the size of the value files and indexes for these rows. */
 export const storeBytesOf = ({ rows, valueBytes, hintBytes }: StoreRowTotals, isSealed: boolean): number =>
   rows * ROW_BYTES + valueBytes + hintBytes + (isSealed ? rows * SEALING_BYTES + hintBytes : 0)
 
@@ -47,15 +47,15 @@ export async function surveyStore(directory: string, options: DiskStoreOptions):
   try {
     const isSealed = catalogue.get('meta', SEALED_STORE_KEY) !== undefined
     const { version, hasOldRows } = await detectStoreFormat(catalogue, directory)
-    const found = (rows: readonly Row[], volume: StoreRowTotals): StoreSurvey => ({
+    const found = (rows: readonly Row[], rowTotals: StoreRowTotals): StoreSurvey => ({
       needsUpgrade: hasOldRows,
       isSealed,
       meta: (key) => rows.find((row) => equalBytes(row.key, key))?.value,
-      volume,
+      rowTotals,
     })
     if (version === 1) {
-      const { meta, volume } = await surveyFormat1(catalogue, hintOf, onProgress)
-      return found(meta, volume)
+      const { meta, rowTotals } = await surveyFormat1(catalogue, hintOf, onProgress)
+      return found(meta, rowTotals)
     }
     const { sealer } = fs
     if (!isSealed)
@@ -75,7 +75,7 @@ async function metaOf(backend: Backend): Promise<Row[]> {
   return rows
 }
 
-/** Estimates a store's volume from the sizes and indexes of its value files. Includes dead records. */
+/** Estimates a store's row totals from the sizes and indexes of its value files. Includes dead records. */
 async function volumeOf(fs: FileSystem, directory: string): Promise<StoreRowTotals> {
   let [rows, valueBytes, hintBytes] = [0, 0, 0]
   for (const name of await fs.list(directory)) {

@@ -47,7 +47,7 @@ export interface UpkeepParts {
   readonly logger: Logger
   /** Dead bytes below which a file with live records is left alone, except by a defragmentation. */
   readonly deadBytesMin: number
-  readonly room: UpkeepSpaceMeter
+  readonly spaceMeter: UpkeepSpaceMeter
   readonly renewal?: KeyRenewal | undefined
 }
 
@@ -161,7 +161,7 @@ export class ValueFileUpkeep {
    * @throws NoRoom
    */
   async makeRoom(): Promise<number> {
-    const { room, deadBytesMin } = this.#parts
+    const { spaceMeter, deadBytesMin } = this.#parts
     const deadShare = ({ deadBytes, sizeBytes }: ValueFile): number => deadBytes / sizeBytes
     await this.#jobs.run(async () => {
       await this.#log.tidy()
@@ -171,9 +171,9 @@ export class ValueFileUpkeep {
         await this.#clean([files.pop()!])
       }
     })
-    const now = await room.measure()
+    const now = await spaceMeter.measure()
     const bytesMin = Math.ceil(deadBytesMin / 16)
-    room.mustFitStep(now, bytesMin)
+    spaceMeter.mustFitStep(now, bytesMin)
     return Math.max(bytesMin, now.stepBytes - STEP_SLACK_BYTES)
   }
 
@@ -236,12 +236,12 @@ export class ValueFileUpkeep {
    * retired `others`. On failure it truncates the moved records off `file`, so that they do not take space twice.
    */
   async #empty(file: ValueFile, others: readonly ValueFile[]): Promise<void> {
-    const { room } = this.#parts
+    const { spaceMeter } = this.#parts
     try {
       while (file.liveBytes > 0) {
         const now = await this.#measure()
         if (file.liveBytes > now.stepBytes) {
-          if (await file.isShared()) throw room.refusal('a hard-linked copy holds the value files')
+          if (await file.isShared()) throw spaceMeter.refusal('a hard-linked copy holds the value files')
           if (await this.#cut(file)) continue
         }
         if (file.liveBytes === 0) return
@@ -249,8 +249,8 @@ export class ValueFileUpkeep {
         // space to free anything. That needs twice the record's size, as its index entry may be as large.
         const lastBytes = file.bytesOf(file.liveEnd - 1)
         // If space is short, truncate another file: a crash may have left its moved records in place.
-        if (!room.fits(now, 2 * lastBytes) && (await this.#cutOne(others))) continue
-        room.mustFit(now, 2 * lastBytes)
+        if (!spaceMeter.fits(now, 2 * lastBytes) && (await this.#cutOne(others))) continue
+        spaceMeter.mustFit(now, 2 * lastBytes)
         await this.#reading(file, () => this.#moveTail(file, Math.max(now.stepBytes, lastBytes)))
       }
     } catch (error) {
@@ -319,13 +319,13 @@ export class ValueFileUpkeep {
    * @throws NoRoom if readers keep a dead file open for too long
    */
   async #measure(): Promise<UpkeepSpace> {
-    const { room } = this.#parts
-    const now = await room.measure()
+    const { spaceMeter } = this.#parts
+    const now = await spaceMeter.measure()
     if (!now.isTight) return now
     await this.#free()
     for (const file of [...this.#dropped]) await this.#unread(file)
     await this.#free()
-    return room.measure()
+    return spaceMeter.measure()
   }
 
   /**
@@ -334,7 +334,7 @@ export class ValueFileUpkeep {
    */
   async #unread(file: ValueFile): Promise<void> {
     if (isUnread(file)) return
-    const { clock, room } = this.#parts
+    const { clock, spaceMeter } = this.#parts
     const wasUnread = await new Promise<boolean>((resolve) => {
       const timer = clock.after(READERS_WAIT_MS, () => resolve(false))
       this.#onReleased = () => {
@@ -346,7 +346,7 @@ export class ValueFileUpkeep {
     })
     this.#onReleased = undefined
     if (this.#isClosed) throw new Error('the store is closed')
-    if (!wasUnread) throw room.refusal('a snapshot that is being read holds the dead records')
+    if (!wasUnread) throw spaceMeter.refusal('a snapshot that is being read holds the dead records')
   }
 
   async #isStale(file: ValueFile): Promise<boolean> {

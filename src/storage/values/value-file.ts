@@ -37,7 +37,7 @@ import { THRESHOLDS } from '../thresholds.js'
 
 export interface ValueFileParts {
   readonly fs: FileSystem
-  readonly pace: IncrementalSyncer
+  readonly syncer: IncrementalSyncer
   readonly logger: Logger
   readonly directory: string
   readonly hintOf: HintExtractor
@@ -231,13 +231,13 @@ export class ValueFile {
   }
 
   /**
-   * Reads ascending records, and all bytes between them, in one call: into memory from `take`, or new memory.
+   * Reads ascending records, and all bytes between them, in one call: into memory from `allocate`, or new memory.
    * @throws StoreFileCorrupt
    */
-  async read(records: readonly number[], take?: BufferAllocator): Promise<Row[]> {
+  async read(records: readonly number[], allocate?: BufferAllocator): Promise<Row[]> {
     const offsets = this.#offsets
     const start = offsets[records[0]!]!
-    const bytes = await this.#readBytes(start, this.spanBytes(records), take)
+    const bytes = await this.#readBytes(start, this.spanBytes(records), allocate)
     return records.map((record) => this.#recordIn(bytes, start, offsets[record]!, offsets[record + 1]!))
   }
 
@@ -299,14 +299,14 @@ export class ValueFile {
     let entryBytes = 0
     let offset = this.sizeBytes
     let syncedTo = offset
-    const { pace } = this.#parts
+    const { syncer } = this.#parts
     const batchBytes = rows.reduce((sum, row) => sum + recordBytesOf(row), 0)
     for (let i = 0; i < rows.length;) {
-      if (pace.isDue(offset - syncedTo, batchBytes)) {
-        await pace.sync(values, offset - syncedTo)
+      if (syncer.isDue(offset - syncedTo, batchBytes)) {
+        await syncer.sync(values, offset - syncedTo)
         syncedTo = offset
       }
-      if (offset === syncedTo) await pace.maybeProbe(values, offset, batchBytes)
+      if (offset === syncedTo) await syncer.maybeProbe(values, offset, batchBytes)
       // Write a value larger than the write buffer directly. Copying it would block the event loop.
       const large = recordBytesOf(rows[i]!) > piece.length ? rows[i]!.value : undefined
       let end = 0
@@ -329,7 +329,7 @@ export class ValueFile {
       indexCrc = crc32c(joined, indexCrc)
       entryBytes = 0
     }
-    await pace.sync(values, offset - syncedTo)
+    await syncer.sync(values, offset - syncedTo)
     this.#extent = { valueBytes: offset, indexBytes, indexCrc }
     for (const row of rows) this.#addRecord(recordBytesOf(row))
     return rows.map(({ key }) => keyOf(key))
@@ -504,9 +504,9 @@ export class ValueFile {
     return Buffer.concat(entries)
   }
 
-  async #readBytes(start: number, length: number, take?: BufferAllocator): Promise<Buffer> {
+  async #readBytes(start: number, length: number, allocate?: BufferAllocator): Promise<Buffer> {
     try {
-      return bufferOf(await this.#handle.read(start, length, take?.(length)))
+      return bufferOf(await this.#handle.read(start, length, allocate?.(length)))
     } catch (error) {
       throw this.#readError(error)
     }

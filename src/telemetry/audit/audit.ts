@@ -29,7 +29,7 @@ export class Audit {
   readonly #lines: LineQueue
   readonly #refusals: RefusalLogLimiter
   readonly #recorder: AuditRecorder
-  #effects: ChangeAttributor | undefined
+  #attributor: ChangeAttributor | undefined
 
   private constructor(lines: LineQueue, refusals: RefusalLogLimiter, recorder: AuditRecorder) {
     this.#lines = lines
@@ -51,14 +51,14 @@ export class Audit {
 
   /** Returns the observer that audits the entries applied by the member of `parts`. Call it once. */
   observe(parts: ChangeAttributorParts): MemberObserver {
-    this.#effects = new ChangeAttributor(parts, this.#recorder)
-    parts.store.onCommit(this.#effects)
-    return this.#effects
+    this.#attributor = new ChangeAttributor(parts, this.#recorder)
+    parts.store.onCommit(this.#attributor)
+    return this.#attributor
   }
 
   invoker(options: InvokerOptions, callers: CallSource): Invoker {
-    invariant(this.#effects !== undefined, 'the member exists before its services')
-    return new AuditedInvoker(options, callers, this.#recorder, this.#effects)
+    invariant(this.#attributor !== undefined, 'the member exists before its services')
+    return new AuditedInvoker(options, callers, this.#recorder, this.#attributor)
   }
 
   close(): Promise<void> {

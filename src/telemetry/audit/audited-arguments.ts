@@ -66,13 +66,13 @@ export class AuditedArguments {
 
 /** Returns the keys and arguments to log. `request` is undefined if it was unreadable, `response` after a failure. */
 export function auditedArgumentsOf(request: unknown, response: unknown): AuditedArguments {
-  const subject = new AuditedArguments()
+  const audited = new AuditedArguments()
   if (typeof request === 'object' && request !== null)
-    ROWS.get(request.constructor)?.(subject, request as never, response)
-  return subject
+    ROWS.get(request.constructor)?.(audited, request as never, response)
+  return audited
 }
 
-type Describe<Req> = (subject: AuditedArguments, request: Req, response: unknown) => unknown
+type Describe<Req> = (audited: AuditedArguments, request: Req, response: unknown) => unknown
 
 const row = <Req>(Message: new () => Req, describe: Describe<Req>): [unknown, Describe<never>] => [Message, describe]
 const lease: Describe<{ id: LeaseId }> = (s, { id }) => s.lease(id)
@@ -141,17 +141,17 @@ const ROWS = new Map([
 
 /** Adds the keys of the compares and of the branch that ran. If the call failed, it adds both branches. */
 function addTxn(
-  subject: AuditedArguments,
+  audited: AuditedArguments,
   { compare, success, failure }: pb.TxnRequest,
   result: pb.TxnResponse | undefined,
 ): void {
-  for (const { key, rangeEnd } of compare) subject.range('compare', key, rangeEnd)
+  for (const { key, rangeEnd } of compare) audited.range('compare', key, rangeEnd)
   const ops = result === undefined ? success.concat(failure) : result.succeeded ? success : failure
   for (let i = 0; i < ops.length; i++) {
     const { requestRange: get, requestPut: put, requestDeleteRange: remove, requestTxn: txn } = ops[i]!
-    if (get !== undefined) subject.range('get', get.key, get.rangeEnd)
-    else if (put !== undefined) subject.range('put', put.key)
-    else if (remove !== undefined) subject.range('delete', remove.key, remove.rangeEnd)
-    else if (txn !== undefined) addTxn(subject, txn, result?.responses[i]?.responseTxn)
+    if (get !== undefined) audited.range('get', get.key, get.rangeEnd)
+    else if (put !== undefined) audited.range('put', put.key)
+    else if (remove !== undefined) audited.range('delete', remove.key, remove.rangeEnd)
+    else if (txn !== undefined) addTxn(audited, txn, result?.responses[i]?.responseTxn)
   }
 }

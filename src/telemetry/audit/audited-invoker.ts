@@ -50,8 +50,8 @@ export class AuditedInvoker extends Invoker {
   readonly #lines: CallLines
   readonly #identify: InvokerOptions['identify']
 
-  constructor(options: InvokerOptions, callers: CallSource, recorder: AuditRecorder, effects: ChangeAttributor) {
-    const lines = new CallLines(callers, recorder, effects)
+  constructor(options: InvokerOptions, callers: CallSource, recorder: AuditRecorder, attributor: ChangeAttributor) {
+    const lines = new CallLines(callers, recorder, attributor)
     super({ ...options, services: options.services.map((service) => lines.wrap(service)) })
     this.#lines = lines
     this.#identify = options.identify
@@ -127,14 +127,14 @@ const trailOf = (call: AdapterUnaryCall): PendingAuditCall | undefined => call.t
 class CallLines {
   readonly #callers: CallSource
   readonly #recorder: AuditRecorder
-  readonly #effects: ChangeAttributor
-  readonly #heads: CallerFieldsCache
+  readonly #attributor: ChangeAttributor
+  readonly #callerFields: CallerFieldsCache
 
-  constructor(callers: CallSource, recorder: AuditRecorder, effects: ChangeAttributor) {
+  constructor(callers: CallSource, recorder: AuditRecorder, attributor: ChangeAttributor) {
     this.#callers = callers
     this.#recorder = recorder
-    this.#effects = effects
-    this.#heads = new CallerFieldsCache(callers === 'services' ? 'service' : undefined)
+    this.#attributor = attributor
+    this.#callerFields = new CallerFieldsCache(callers === 'services' ? 'service' : undefined)
   }
 
   wrap({ name, methods }: Service): Service {
@@ -145,8 +145,8 @@ class CallLines {
     const kind = auditKindOf(info, request)
     return {
       kind,
-      head: this.#heads.of(info.method, kind, call, caller),
-      isUnauthenticated: this.#effects.isUnauthenticated(caller),
+      head: this.#callerFields.of(info.method, kind, call, caller),
+      isUnauthenticated: this.#attributor.isUnauthenticated(caller),
       caller,
       request,
     }
@@ -157,15 +157,15 @@ class CallLines {
     outcome: AuditOutcome,
     response: unknown,
   ): void => {
-    if (outcome.withoutAccount !== undefined && this.#effects.lacksAccount(asked.caller))
+    if (outcome.withoutAccount !== undefined && this.#attributor.lacksAccount(asked.caller))
       outcome = outcome.withoutAccount
-    const changes = this.#effects.claim(response, asked)
+    const changes = this.#attributor.claim(response, asked)
     if (!(changes instanceof LargeChanges)) {
       if (changes.length === 0 && this.#callers === 'services') return
       if (changes.length > 0 && asked.isPlainPut === true && outcome === OK)
         return this.#recorder.recordPut(asked.head, changes[0]!)
     }
-    this.#recorder.record(asked, outcome, response, responseRevision(response) || this.#effects.revision, changes)
+    this.#recorder.record(asked, outcome, response, responseRevision(response) || this.#attributor.revision, changes)
   }
 
   // The casts are safe because the invoker passes only `AdapterUnaryCall` and `AdapterStreamCall` to the services.
@@ -175,13 +175,13 @@ class CallLines {
         ...method,
         handle: (request, call, caller) => {
           const trail = trailOf(call as AdapterUnaryCall)!
-          trail.head = this.#heads.of(method.name, trail.kind, call, caller)
-          trail.isUnauthenticated = this.#effects.isUnauthenticated(caller)
+          trail.head = this.#callerFields.of(method.name, trail.kind, call, caller)
+          trail.isUnauthenticated = this.#attributor.isUnauthenticated(caller)
           trail.caller = caller
-          const outer = this.#effects.call
-          this.#effects.call = trail
+          const outer = this.#attributor.call
+          this.#attributor.call = trail
           method.handle(request, call, caller)
-          this.#effects.call = outer
+          this.#attributor.call = outer
         },
       }
     }

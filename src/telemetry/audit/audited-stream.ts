@@ -20,19 +20,19 @@ export class AuditedStream implements StreamCall<unknown> {
   readonly deadlineMs: number | undefined
   readonly #call: StreamCall<unknown>
   readonly #opener: Caller
-  readonly #lines: StreamAuditRecorder
+  readonly #recorder: StreamAuditRecorder
   /** Requests without a response. Services answer in order, and end a stream on which too many wait. */
   readonly #waiting = new RingQueue<AuditedRequest>(4)
   #hasAsked = false
 
-  constructor(call: StreamCall<unknown>, opener: Caller, lines: StreamAuditRecorder) {
+  constructor(call: StreamCall<unknown>, opener: Caller, recorder: StreamAuditRecorder) {
     this.metadata = call.metadata
     this.peer = call.peer
     this.commonName = call.commonName
     this.deadlineMs = call.deadlineMs
     this.#call = call
     this.#opener = opener
-    this.#lines = lines
+    this.#recorder = recorder
   }
 
   get bufferedBytes(): number {
@@ -83,7 +83,7 @@ export class AuditedStream implements StreamCall<unknown> {
 
   #ask(request: unknown, caller = this.#opener): void {
     this.#hasAsked = true
-    this.#waiting.push(this.#lines.ask(request, caller))
+    this.#waiting.push(this.#recorder.ask(request, caller))
   }
 
   #onResponse(message: unknown): void {
@@ -93,6 +93,6 @@ export class AuditedStream implements StreamCall<unknown> {
   }
 
   #answer(outcome: AuditOutcome, response: unknown): void {
-    this.#lines.record(this.#waiting.shift()!, outcome, response)
+    this.#recorder.record(this.#waiting.shift()!, outcome, response)
   }
 }

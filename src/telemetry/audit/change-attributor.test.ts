@@ -41,12 +41,12 @@ async function setUp(keys: readonly string[], prefixes: string[] = []) {
     new RefusalLogLimiter(queue, BUFFER_BYTES, env),
   )
   const parts = { store, clock, started: { recovered: { entries: [] } }, membership: { members: () => [] } }
-  const effects = new ChangeAttributor(parts as unknown as ChangeAttributorParts, recorder)
+  const attributor = new ChangeAttributor(parts as unknown as ChangeAttributorParts, recorder)
   const filling = store.beginWrite()
   for (const name of keys) filling.put(key(name), value('v'), NO_LEASE)
   filling.end()
   await commit(store, backend)
-  store.onCommit(effects)
+  store.onCommit(attributor)
 
   const deleteRange = Object.assign(new pb.DeleteRangeRequest(), { key: value('k'), rangeEnd: value('l') })
   const header = Object.assign(new pb.RequestHeader(), { id: 7n, username: 'alice' })
@@ -57,20 +57,20 @@ async function setUp(keys: readonly string[], prefixes: string[] = []) {
     backend,
     store,
     output,
-    effects,
+    attributor,
     /** Applies the deletion of all keys in the turn after its batch began. */
     async apply(): Promise<void> {
-      effects.onBatch([Object.assign(new raftpb.Entry(), { index: 5, data })])
+      attributor.onBatch([Object.assign(new raftpb.Entry(), { index: 5, data })])
       const txn = store.beginWrite()
       runStepsToEnd(txn.deleteSteps(key('k'), key('l'), () => undefined))
       await clock.yieldTurn()
       txn.end()
-      effects.onResult(5 as Index, { response, status: undefined, swept: undefined })
+      attributor.onResult(5 as Index, { response, status: undefined, swept: undefined })
       await clock.yieldTurn()
     },
     answer(call: ProposingCall): void {
       const asked = { kind: 'write', head: ascii(',"call":"DeleteRange","via":"grpc"'), request: deleteRange } as const
-      recorder.record(asked, OK, response, store.revision, effects.claim(response, call))
+      recorder.record(asked, OK, response, store.revision, attributor.claim(response, call))
     },
     async lines(): Promise<AuditLine[]> {
       await store.close()
@@ -113,9 +113,9 @@ t.test('a mass deletion outside the prefixes has no line', async (t) => {
 for (const count of [3, 2000]) {
   t.test(`a call that is answered turns later has its ${count} deleted keys`, async (t) => {
     const rig = await setUp(keysOf(count, 10))
-    const call = (rig.effects.call = { id: undefined, changes: undefined })
-    rig.effects.onProposed(7n)
-    rig.effects.call = undefined
+    const call = (rig.attributor.call = { id: undefined, changes: undefined })
+    rig.attributor.onProposed(7n)
+    rig.attributor.call = undefined
     await rig.apply()
     rig.answer(call)
     const lines = await rig.lines()

@@ -41,7 +41,7 @@ export type Changes = readonly StoredChange[] | LargeChanges
 interface AuditEvent {
   readonly head: Uint8Array
   readonly outcome: AuditOutcome
-  readonly subject: AuditedArguments
+  readonly audited: AuditedArguments
   readonly before: number
   readonly revision: number
   readonly isRefusal: boolean
@@ -88,7 +88,7 @@ export class AuditRecorder {
     const { kind, head, request } = asked
     const isLarge = changes instanceof LargeChanges
     if (!this.#wants(kind, outcome)) return isLarge ? changes.release() : undefined
-    const subject = auditedArgumentsOf(request, response)
+    const audited = auditedArgumentsOf(request, response)
     const made = isLarge ? changes.revision : changes[0]?.main
     const isUnauthenticated = asked.isUnauthenticated === true
     // Lines of refusals are rate-limited. A failed write that may still take effect is exempt, since this may be its
@@ -96,16 +96,16 @@ export class AuditRecorder {
     const isRefusal =
       outcome !== OK && made === undefined && (isUnauthenticated || !outcome.mayTakeEffect || kind === 'read')
     const before = made === undefined ? current : made - 1
-    const event = { head, outcome, subject, before, revision: made ?? current, isRefusal }
+    const event = { head, outcome, audited, before, revision: made ?? current, isRefusal }
     if (isLarge) {
-      subject.keys = subject.keys.map(({ op, key, end }) => ({ op, key: copyBytes(key), end: copyBytes(end) }))
+      audited.keys = audited.keys.map(({ op, key, end }) => ({ op, key: copyBytes(key), end: copyBytes(end) }))
       this.#lines.unformattedBytes += PART_BYTES
       return void changes
         .run(this.#largeSteps(event, changes, asked.isFromLog === true))
         .catch((error: unknown) => this.#lines.lose(error))
         .finally(() => (this.#lines.unformattedBytes -= PART_BYTES))
     }
-    if (kind !== 'auth' && !this.#isInPrefixes(subject, changes)) return
+    if (kind !== 'auth' && !this.#isInPrefixes(audited, changes)) return
     if (isRefusal) this.#refusals.admit(isUnauthenticated, () => this.#write(event, changes))
     else this.#write(event, changes)
   }
@@ -126,7 +126,7 @@ export class AuditRecorder {
     let isSelected = false as boolean
     yield* changes.read((slice) => {
       count += slice.filter(isDeletion).length
-      isSelected ||= this.#isInPrefixes(event.subject, slice)
+      isSelected ||= this.#isInPrefixes(event.audited, slice)
       return undefined
     })
     if (!isSelected || (isFromLog && count === 0)) return
@@ -154,10 +154,10 @@ export class AuditRecorder {
     yield* writeSteps(0)
   }
 
-  #begin({ head, outcome, subject, before, revision, isRefusal }: AuditEvent, part: number): LineWriter {
+  #begin({ head, outcome, audited, before, revision, isRefusal }: AuditEvent, part: number): LineWriter {
     const line = this.#lines.begin().bytes(head).bytes(outcome.fields)
-    line.bytes(BEFORE).integer(before).bytes(REVISION).integer(revision).text(subject.fields)
-    if (part === 1) writeKeys(line, subject, isRefusal ? REFUSED_KEYS_BYTES : Infinity)
+    line.bytes(BEFORE).integer(before).bytes(REVISION).integer(revision).text(audited.fields)
+    if (part === 1) writeKeys(line, audited, isRefusal ? REFUSED_KEYS_BYTES : Infinity)
     else line.text(',"part":').integer(part)
     return line
   }

@@ -22,10 +22,10 @@ const GC_KINDS: Readonly<Record<number, string>> = {
 /** Registers the metrics, and takes ownership of `delay`. The result's `close` stops the sampling. */
 export const addProcessMetrics = (
   registry: MetricsRegistry,
-  facts: ProcessStatsSource,
+  source: ProcessStatsSource,
   delay: LoopDelay,
 ): { close(): void } => {
-  const { memoryUsage, openFileCount, openFileLimit } = facts
+  const { memoryUsage, openFileCount, openFileLimit } = source
   const startSeconds = Date.now() / 1000 - process.uptime()
   registry.counterFrom('process_cpu_seconds_total', 'CPU time of the process in seconds.', () => cpuSeconds())
   registry.gaugeFrom('process_resident_memory_bytes', 'Memory of the process.', () => memoryUsage().rss)

@@ -207,17 +207,19 @@ class Departure {
     const askMatched = () => fetchMatchIndexes([own.endpoint], id, own.tls, timeoutMs)
     const haveQuorum = (all: readonly CatchUpStatus[]): boolean =>
       voters.filter((_, i) => all[i]!.hasCaughtUp === true).length >= quorumOf(voters)
-    const standings = await pollCatchUpStatus(
+    const catchUpStatuses = await pollCatchUpStatus(
       [...followed, { id, status, isLinked: true, askStatus: askOwn, askMatched }],
       (all) => haveQuorum(all) || this.#leftMs() <= PAUSE_MS,
     )
     const rankOf = (i: number): number =>
-      standings[i]!.hasCaughtUp === true ? (followed[i]!.status?.raftAppliedIndex ?? 0) : -1
+      catchUpStatuses[i]!.hasCaughtUp === true ? (followed[i]!.status?.raftAppliedIndex ?? 0) : -1
     this.#others = [...voters.keys()].sort((a, b) => rankOf(b) - rankOf(a)).map((i) => voters[i]!)
     const behind = voters.flatMap((voter, i) =>
-      standings[i]!.hasCaughtUp === false ? [`${nameOf(voter)} must catch up first: ${standings[i]!.problem}`] : [],
+      catchUpStatuses[i]!.hasCaughtUp === false
+        ? [`${nameOf(voter)} must catch up first: ${catchUpStatuses[i]!.problem}`]
+        : [],
     )
-    if (behind.length === 0 || haveQuorum(standings)) return { leader: status?.leader, behind: [] }
+    if (behind.length === 0 || haveQuorum(catchUpStatuses)) return { leader: status?.leader, behind: [] }
     // A voter that has left meanwhile only seems to lag, as it gets no more entries. Check again if the list shrank.
     return (await askVoters()).length < voters.length ? this.#checkOthers() : { leader: status?.leader, behind }
   }

@@ -62,14 +62,14 @@ const command: Subcommand = {
     refuseArguments('status', args)
     const isJson = wantsJson(flags)
     const survey = new Survey(flags, await connectionFromFlags(flags))
-    const { state, linked } = await survey.run()
+    const { state, connectivity } = await survey.run()
     const { stdout } = process
     const isPlain = !stdout.isTTY || Boolean(process.env['NO_COLOR']) || process.env['TERM'] === 'dumb'
     const terminal = { columns: stdout.isTTY ? stdout.columns : Infinity, colours: !isPlain, nowMs: Date.now() }
     stdout.write(isJson ? `${JSON.stringify(state)}\n` : statusText(state, terminal))
     const next = flags.text('before-replacing')
     const obstacles =
-      next === '' ? [] : [...reasonsNotToReplace(linked, next), ...(await survey.reasonsNotToMix(state))]
+      next === '' ? [] : [...reasonsNotToReplace(connectivity, next), ...(await survey.reasonsNotToMix(state))]
     if (obstacles.length > 0) {
       const reasons = state.healthy ? obstacles : [state.problem, ...obstacles]
       throw new CommandFailed([`do not replace ${sanitizeForTerminal(next)} now:`, ...reasons].join('\n  '))
@@ -118,7 +118,7 @@ class Survey {
     this.#timeoutMs = commandTimeoutMs(flags)
   }
 
-  async run(): Promise<{ state: ClusterState; linked: readonly MemberConnectivity[] }> {
+  async run(): Promise<{ state: ClusterState; connectivity: readonly MemberConnectivity[] }> {
     const beganMs = performance.now()
     const given = await Promise.all(this.#servers.endpoints.map((endpoint) => this.#probe([endpoint])))
     const listed = await this.#members(given)
@@ -142,16 +142,16 @@ class Survey {
       probes = await Promise.all(probes.map((probe) => this.#withNewLinks(probe)))
     }
     const followed = await pollCatchUpStatus(members.map((member, i) => this.#followed(member, probes[i]!, probes)))
-    const standings = probes.map((probe, i) => standingByHealth(probe) ?? followed[i]!)
-    const states = members.map((member, i) => withStanding(stateOf(member, probes[i]!, probes), standings[i]!))
-    const linked = await Promise.all(
-      members.map((member, i) => this.#linked(member, states[i]!, probes[i]!, standings[i]!)),
+    const catchUpStatuses = probes.map((probe, i) => standingByHealth(probe) ?? followed[i]!)
+    const states = members.map((member, i) => withStanding(stateOf(member, probes[i]!, probes), catchUpStatuses[i]!))
+    const connectivity = await Promise.all(
+      members.map((member, i) => this.#connectivityOf(member, states[i]!, probes[i]!, catchUpStatuses[i]!)),
     )
-    const map = new ConnectivityGraph(linked)
-    const known = states.map((state, i) => ({ ...state, ...map.verdictOf(linked[i]!) }))
-    const state = clusterOf(await this.#withUnlisted(known, members, given), probes, map)
+    const graph = new ConnectivityGraph(connectivity)
+    const known = states.map((state, i) => ({ ...state, ...graph.verdictOf(connectivity[i]!) }))
+    const state = clusterOf(await this.#withUnlisted(known, members, given), probes, graph)
     const problem = sharedIdIn(given)
-    return { state: problem === undefined ? state : { ...state, healthy: false, problem }, linked }
+    return { state: problem === undefined ? state : { ...state, healthy: false, problem }, connectivity }
   }
 
   reasonsNotToMix(state: ClusterState): Promise<string[]> {
@@ -218,11 +218,11 @@ class Survey {
     }
   }
 
-  async #linked(
+  async #connectivityOf(
     member: ListedMember,
     state: MemberState,
     probe: Probe,
-    standing: CatchUpStatus,
+    catchUpStatus: CatchUpStatus,
   ): Promise<MemberConnectivity> {
     const { endpoint, eventHistory, isSilent, options } = probe
     const links = eventHistory?.id === state.id ? eventHistory.links : undefined
@@ -236,7 +236,7 @@ class Survey {
       witness: links && state.witness,
       isVoter: !member.isLearner,
       isLeader: state.role === 'leader',
-      hasCaughtUp: standing.hasCaughtUp,
+      hasCaughtUp: catchUpStatus.hasCaughtUp,
       answers: links !== undefined || (!isSilent && state.health !== 'new' && probe.isOtherMember !== true),
       reachesLeader: isAsked && (await read()).kind === 'ok',
     }
@@ -475,7 +475,11 @@ function uncheckedText(members: readonly MemberState[]): string {
 
 const ALARM = /^memberID:(\d+) alarm:(\w+)/
 
-const clusterOf = (members: readonly MemberState[], probes: readonly Probe[], map: ConnectivityGraph): ClusterState => {
+const clusterOf = (
+  members: readonly MemberState[],
+  probes: readonly Probe[],
+  graph: ConnectivityGraph,
+): ClusterState => {
   const headers = probes.flatMap(({ status }) => status?.header ?? [])
   const texts = new Set(probes.flatMap(({ status }) => status?.errors ?? []))
   const alarms = [...texts].flatMap((text) => {
@@ -486,7 +490,7 @@ const clusterOf = (members: readonly MemberState[], probes: readonly Probe[], ma
   })
   const unhealthy = members.filter(({ health }) => health !== 'ok' && health !== 'unknown')
   const leaders = new Set(probes.flatMap(({ status }) => (status === undefined ? [] : [status.leader])))
-  const links = map.broken
+  const links = graph.broken
   const cut = links.find(({ works }) => !works)
   const heldVersion = probes.find(({ eventHistory }) => eventHistory?.heldVersion !== undefined)?.eventHistory
     ?.heldVersion
@@ -494,7 +498,7 @@ const clusterOf = (members: readonly MemberState[], probes: readonly Probe[], ma
   const hasLeader = probes.some(({ status, eventHistory }) =>
     status === undefined ? eventHistory?.hasLeader === true : status.leader !== 0n,
   )
-  const lostQuorum = hasLeader ? undefined : map.lostQuorum
+  const lostQuorum = hasLeader ? undefined : graph.lostQuorum
   const refusing = members.filter(({ problems }) => problems?.some(refusesWrites))
   const [limited] = members.flatMap(({ name, id, waits }) =>
     waits.filter(({ task }) => task === 'accept more data').map(({ why }) => `at ${name || id}, ${why}`),
@@ -524,7 +528,7 @@ const clusterOf = (members: readonly MemberState[], probes: readonly Probe[], ma
     alarms,
     members,
     links,
-    unknownLinks: map.unknown,
+    unknownLinks: graph.unknown,
     ...(heldVersion !== undefined && { heldVersion }),
     ...(lostQuorum !== undefined && { lostQuorum }),
   }

@@ -69,7 +69,7 @@ export class UnaryExchange implements ResponseListener, LinkWaiter {
   #call: MemberCall | undefined = undefined
   #response: Uint8Array | RelayedResponse | undefined = undefined
   /** Memory reservation for a large response that is buffered whole. */
-  #share: ResponseReservation | undefined = undefined
+  #reservation: ResponseReservation | undefined = undefined
   /** Memory reservation for the wider flow-control window that a list request gets before its response begins. */
   #advance: ResponseReservation | undefined = undefined
   /** Slot for a read that was canceled because too many large responses were in flight, and is to be sent again. */
@@ -129,7 +129,7 @@ export class UnaryExchange implements ResponseListener, LinkWaiter {
         call.widen(Math.min(beyondBytes, PROXY_LIMITS.readAheadBytes))
         call.release()
       }
-      return void large.wait((this.#share = { sizeBytes, onGranted }))
+      return void large.wait((this.#reservation = { sizeBytes, onGranted }))
     }
     const advanceBytes = Math.min(this.#advance?.sizeBytes ?? 0, sizeBytes)
     const spareBytes = large.spareBytes(Math.min(sizeBytes, PROXY_LIMITS.readAheadBytes) - advanceBytes)
@@ -190,9 +190,9 @@ export class UnaryExchange implements ResponseListener, LinkWaiter {
   }
 
   #giveBack(): void {
-    if (this.#share !== undefined) this.#context.large.remove(this.#share)
+    if (this.#reservation !== undefined) this.#context.large.remove(this.#reservation)
     if (this.#advance !== undefined) this.#context.large.remove(this.#advance)
     if (this.#place !== undefined) this.#context.large.remove(this.#place)
-    this.#share = this.#advance = this.#place = undefined
+    this.#reservation = this.#advance = this.#place = undefined
   }
 }

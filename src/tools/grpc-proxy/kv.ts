@@ -94,7 +94,7 @@ export class KvProxy {
       }),
       streamMethod({
         ...methods.rangeStream,
-        open: (call) => relayStream(call, (request, origin) => this.#rangeStream(request, origin)),
+        open: (call) => relayStream(call, (request, caller) => this.#rangeStream(request, caller)),
       }),
       this.#writing(methods.put, 'requestPut', (op) => op.responsePut),
       this.#writing(methods.deleteRange, 'requestDeleteRange', (op) => op.responseDeleteRange),
@@ -130,9 +130,9 @@ export class KvProxy {
       }
       return this.#pass(route, methods.range, request, new Passed(call, PROXY_LIMITS.cacheEntryBytes, onEnd))
     }
-    relayUnary(call, async (origin) => {
+    relayUnary(call, async (caller) => {
       const response =
-        (leasing && (await leasing.read(request, origin))) ?? (await this.#read(methods.range, request, origin))
+        (leasing && (await leasing.read(request, caller))) ?? (await this.#read(methods.range, request, caller))
       this.#note(response)
       const bytes = RangeResponseCodec.encode(response)
       keep?.({ revision: revisionOf(response), bytes })
@@ -148,10 +148,10 @@ export class KvProxy {
     }
   }
 
-  async *#rangeStream(request: etcdserverpb.RangeRequest, origin: CallerContext) {
+  async *#rangeStream(request: etcdserverpb.RangeRequest, caller: CallerContext) {
     // With ordering, always read linearizably. A stream cannot be retried if its member turns out to be behind.
     const ordered = this.#parts.isOrdered ? linearizable(request) : request
-    for await (const piece of this.#parts.upstream.stream(KVService, methods.rangeStream, ordered, origin)) {
+    for await (const piece of this.#parts.upstream.stream(KVService, methods.rangeStream, ordered, caller)) {
       if (piece.rangeResponse !== undefined) this.#note(piece.rangeResponse)
       yield piece
     }
@@ -164,15 +164,15 @@ export class KvProxy {
   async #read<Req, Res extends Headed>(
     method: TypedMethod<Req, Res, 'unary'>,
     request: Req,
-    origin: CallerContext,
+    caller: CallerContext,
   ): Promise<Res> {
     const { upstream, isOrdered } = this.#parts
     const lowest = this.#revision
     if (!isOrdered || lowest > 0) {
-      const response = await upstream.unary(KVService, method, request, origin)
+      const response = await upstream.unary(KVService, method, request, caller)
       if (revisionOf(response) >= lowest) return response
     }
-    const response = await upstream.unary(KVService, method, linearizable(request), origin)
+    const response = await upstream.unary(KVService, method, linearizable(request), caller)
     if (revisionOf(response) < lowest) throw etcdErrorFromCode(Code.unknown, NO_GREATER_REVISION)
     return response
   }
@@ -184,15 +184,15 @@ export class KvProxy {
   ): Method {
     const { upstream, leasing } = this.#parts
     const route = routeOf(KVService, method)
-    const send = async (request: Req, written: readonly RequestedKeys[], origin: CallerContext): Promise<Res> => {
-      if (written.length === 0) return this.#read(method, request, origin)
-      if (leasing === undefined) return upstream.unary(KVService, method, request, origin)
-      const { header, responses } = await leasing.write(messageOf(RequestOp, { [field]: request }), written, origin)
+    const send = async (request: Req, written: readonly RequestedKeys[], caller: CallerContext): Promise<Res> => {
+      if (written.length === 0) return this.#read(method, request, caller)
+      if (leasing === undefined) return upstream.unary(KVService, method, request, caller)
+      const { header, responses } = await leasing.write(messageOf(RequestOp, { [field]: request }), written, caller)
       return { ...responseIn(responses[0]!)!, header }
     }
-    const write = async (request: Req, origin: CallerContext): Promise<Res> => {
+    const write = async (request: Req, caller: CallerContext): Promise<Res> => {
       try {
-        const response = await send(request, rangesOf(request).written, origin)
+        const response = await send(request, rangesOf(request).written, caller)
         this.#note(response)
         return response
       } finally {
@@ -210,8 +210,8 @@ export class KvProxy {
           new Passed(call, isPut ? Infinity : 0, () => this.#invalidate(request)),
         )
       }
-      relayUnary(call, async (origin) => {
-        const bytes = method.response.encode(await write(request, origin))
+      relayUnary(call, async (caller) => {
+        const bytes = method.response.encode(await write(request, caller))
         return isPut ? bytes : upstream.large.counted(bytes)
       })
     }

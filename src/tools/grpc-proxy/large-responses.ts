@@ -82,28 +82,28 @@ export class LargeResponseBudget {
   }
 
   /** Grants a reservation at once, even beyond the budget. */
-  add(share: ResponseReservation): void {
-    this.#granted.add(share)
-    this.#grantedBytes += share.sizeBytes
+  add(reservation: ResponseReservation): void {
+    this.#granted.add(reservation)
+    this.#grantedBytes += reservation.sizeBytes
     this.#check ??= this.clock.every(CHECK_MS, () => this.#relieve())
   }
 
   /** Queues a reservation. It is granted when it fits, or when at most half of the budget is in use. */
-  wait(share: ResponseReservation): void {
-    this.#waiting.add(share)
+  wait(reservation: ResponseReservation): void {
+    this.#waiting.add(reservation)
     this.#grant()
   }
 
   /** Queues a read until fewer large responses are in flight. Call it only while `defersReads` is true. */
-  defer(share: ResponseReservation): void {
-    this.#deferred.add(share)
+  defer(reservation: ResponseReservation): void {
+    this.#deferred.add(reservation)
   }
 
   /** Frees a reservation, or withdraws one that waits. Idempotent. */
-  remove(share: ResponseReservation): void {
-    if (this.#granted.delete(share)) this.#grantedBytes -= share.sizeBytes
-    this.#waiting.delete(share)
-    this.#deferred.delete(share)
+  remove(reservation: ResponseReservation): void {
+    if (this.#granted.delete(reservation)) this.#grantedBytes -= reservation.sizeBytes
+    this.#waiting.delete(reservation)
+    this.#deferred.delete(reservation)
     // Grant later, because a buffered response reserves its memory again in this same turn (see `counted`).
     if (this.waitingCalls > 0) this.clock.soon(() => this.#grant())
     if (this.#granted.size > 0) return
@@ -122,26 +122,26 @@ export class LargeResponseBudget {
   }
 
   #grant(): void {
-    for (const share of this.#deferred) {
+    for (const reservation of this.#deferred) {
       if (this.#count() >= PROXY_LIMITS.largeReads) break
-      this.#deferred.delete(share)
-      this.add(share)
-      share.onGranted?.()
+      this.#deferred.delete(reservation)
+      this.add(reservation)
+      reservation.onGranted?.()
     }
-    for (const share of this.#waiting) {
-      const fits = this.#grantedBytes + share.sizeBytes <= PROXY_LIMITS.responseBytes
+    for (const reservation of this.#waiting) {
+      const fits = this.#grantedBytes + reservation.sizeBytes <= PROXY_LIMITS.responseBytes
       // Allow an overdraft while half of the budget is free. Otherwise a very large response could wait forever.
       if (!fits && this.#grantedBytes > PROXY_LIMITS.responseBytes / 2) return
-      this.#waiting.delete(share)
-      this.add(share)
-      share.onGranted?.()
+      this.#waiting.delete(reservation)
+      this.add(reservation)
+      reservation.onGranted?.()
     }
   }
 
   #relieve(): void {
     if (this.#waiting.size === 0 && this.#granted.size <= PROXY_LIMITS.unreadResponses) return
     const nowMs = this.clock.monotonicMs()
-    for (const share of this.#granted) share.onPressure?.(nowMs)
+    for (const reservation of this.#granted) reservation.onPressure?.(nowMs)
   }
 }
 
@@ -151,7 +151,7 @@ export class RelayedResponse implements MessageSource {
   readonly blocks: BlockGenerator
   readonly isInMemory = false
   readonly #budget: LargeResponseBudget
-  readonly #share: ResponseReservation
+  readonly #reservation: ResponseReservation
   readonly #call: MemberCall | undefined
   readonly #pieces = new RingQueue<Uint8Array>()
   #heldBytes = 0
@@ -171,13 +171,13 @@ export class RelayedResponse implements MessageSource {
     this.#call = call
     this.#pulledMs = budget.clock.monotonicMs()
     this.#missingBytes = sizeBytes
-    this.#share = {
+    this.#reservation = {
       sizeBytes: shareBytes,
       onPressure: (nowMs) => {
         if (nowMs - this.#pulledMs >= PROXY_LIMITS.unreadMs) this.#abandon(UNREAD)
       },
     }
-    budget.add(this.#share)
+    budget.add(this.#reservation)
   }
 
   push(piece: Uint8Array): void {
@@ -219,12 +219,12 @@ export class RelayedResponse implements MessageSource {
 
   /** Widens the response's flow-control window, if no memory was free for that when it began. */
   #widen(): void {
-    if (this.#share.sizeBytes > 0 || this.#hasFailed()) return
+    if (this.#reservation.sizeBytes > 0 || this.#hasFailed()) return
     const spareBytes = this.#budget.spareBytes(this.#missingBytes)
     if (spareBytes === 0) return
-    this.#budget.remove(this.#share)
-    this.#share.sizeBytes = spareBytes
-    this.#budget.add(this.#share)
+    this.#budget.remove(this.#reservation)
+    this.#reservation.sizeBytes = spareBytes
+    this.#budget.add(this.#reservation)
     this.#call?.widen(spareBytes)
   }
 
@@ -232,7 +232,7 @@ export class RelayedResponse implements MessageSource {
     if (this.#hasFailed()) return
     this.#failure = status
     this.#pieces.clear()
-    this.#budget.remove(this.#share)
+    this.#budget.remove(this.#reservation)
     // After the last byte the member ends the stream by itself.
     if (this.#missingBytes > 0) this.#call?.cancel()
     this.#wake()

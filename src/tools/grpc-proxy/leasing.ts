@@ -48,14 +48,14 @@ export class LeasedKeyCache {
   }
 
   readonly #parts: ProxySessionParts
-  readonly #feeds: WatchCoalescer
+  readonly #coalescer: WatchCoalescer
   readonly #prefix: Uint8Array
   readonly #claims = new TextMap<string, KeyClaim>()
   #sizeBytes = 0
   #lease: ProxySessionLease | undefined
 
-  constructor(parts: ProxySessionParts, feeds: WatchCoalescer, prefix: Uint8Array) {
-    this.#feeds = feeds
+  constructor(parts: ProxySessionParts, coalescer: WatchCoalescer, prefix: Uint8Array) {
+    this.#coalescer = coalescer
     this.#parts = parts
     this.#prefix = prefix
   }
@@ -87,13 +87,13 @@ export class LeasedKeyCache {
   async write(
     op: etcdserverpb.RequestOp,
     written: readonly RequestedKeys[],
-    origin: CallerContext,
+    caller: CallerContext,
   ): Promise<etcdserverpb.TxnResponse> {
     const ranges = written.map((range) => addRangePrefix(range, this.#prefix))
     const compare = ranges.map((range) => createdAt(range, 0))
     const reads = ranges.map((range) => messageOf(RequestOp, { requestRange: messageOf(RangeRequest, range) }))
     for (let pauseMs = 2; ; pauseMs = Math.min(2 * pauseMs, POLL_MS_MAX)) {
-      const response = await this.#txn({ compare, success: [op], failure: reads }, origin)
+      const response = await this.#txn({ compare, success: [op], failure: reads }, caller)
       if (response.succeeded) return response
       for (const kv of response.responses.flatMap(({ responseRange }) => responseRange?.kvs ?? [])) {
         if (valueOf(kv).length > 0) continue
@@ -101,10 +101,10 @@ export class LeasedKeyCache {
         const requestPut = messageOf(PutRequest, { key, value: REVOKE, ignoreLease: true })
         await this.#txn(
           { compare: [createdAt({ key }, createRevisionOf(kv))], success: [messageOf(RequestOp, { requestPut })] },
-          origin,
+          caller,
         )
       }
-      await pause(this.#parts.clock, pauseMs, origin.signal)
+      await pause(this.#parts.clock, pauseMs, caller.signal)
     }
   }
 
@@ -121,7 +121,7 @@ export class LeasedKeyCache {
     const name = keyOf(request.key)
     const key = concatBytes([this.#prefix, request.key])
     const claim: KeyClaim = { lease, response: undefined }
-    const own = (txn: Partial<etcdserverpb.TxnRequest>) => callAsProxy(this.#parts, (origin) => this.#txn(txn, origin))
+    const own = (txn: Partial<etcdserverpb.TxnRequest>) => callAsProxy(this.#parts, (caller) => this.#txn(txn, caller))
     this.#claims.set(name, claim)
     try {
       const read = messageOf(RequestOp, { requestRange: request })
@@ -172,18 +172,18 @@ export class LeasedKeyCache {
           onCanceled: () => resolve(),
           fail: (status) => reject(errorFromStatus(status)),
         }
-        this.#feeds.add((watcher = new ProxyWatcher(stream, request)))
+        this.#coalescer.add((watcher = new ProxyWatcher(stream, request)))
       })
       await untilAborted(claim.lease.lost, changed)
     } finally {
-      if (watcher !== undefined) this.#feeds.remove(watcher)
+      if (watcher !== undefined) this.#coalescer.remove(watcher)
       claim.response = undefined
       this.#sizeBytes -= sizeBytes
     }
   }
 
-  #txn(txn: Partial<etcdserverpb.TxnRequest>, origin: CallerContext): Promise<etcdserverpb.TxnResponse> {
-    return this.#parts.upstream.unary(KVService, KVService.methods.txn, messageOf(TxnRequest, txn), origin)
+  #txn(txn: Partial<etcdserverpb.TxnRequest>, caller: CallerContext): Promise<etcdserverpb.TxnResponse> {
+    return this.#parts.upstream.unary(KVService, KVService.methods.txn, messageOf(TxnRequest, txn), caller)
   }
 }
 

@@ -32,7 +32,7 @@ export interface ProxySessionLease {
 /** Runs a request that the proxy makes for itself: without a token, and for at most `timeoutMs`. */
 export async function callAsProxy<T>(
   { clock, closed }: Pick<ProxySessionParts, 'clock' | 'closed'>,
-  run: (origin: CallerContext) => Promise<T>,
+  run: (caller: CallerContext) => Promise<T>,
   timeoutMs = OWN_CALL_MS,
 ): Promise<T> {
   const late = new AbortController()
@@ -56,8 +56,8 @@ export async function holdLease(
     let lease: ProxySessionLease | undefined
     try {
       const untilMs = clock.monotonicMs() + ttl * 1000
-      const { id } = await callAsProxy(parts, (origin) =>
-        upstream.unary(LeaseService, leaseGrant, messageOf(LeaseGrantRequest, { ttl }), origin),
+      const { id } = await callAsProxy(parts, (caller) =>
+        upstream.unary(LeaseService, leaseGrant, messageOf(LeaseGrantRequest, { ttl }), caller),
       )
       const held = (lease = { id, lost: withoutListenerLimit(lost.signal), untilMs, giveUp: () => lost.abort() })
       await onLease(held)
@@ -74,9 +74,9 @@ export async function holdLease(
 /** Renews the lease periodically. Resolves when the lease may have expired, or `parts.closed` aborts. */
 async function renew(parts: ProxySessionParts, lease: ProxySessionLease, ttl: number): Promise<void> {
   const { upstream, clock, logger, closed } = parts
-  const once = async (origin: CallerContext): Promise<void> => {
+  const once = async (caller: CallerContext): Promise<void> => {
     const sentMs = clock.monotonicMs()
-    for await (const response of upstream.stream(LeaseService, leaseKeepAlive, lease, origin)) {
+    for await (const response of upstream.stream(LeaseService, leaseKeepAlive, lease, caller)) {
       lease.untilMs = sentMs + response.ttl * 1000
       return
     }
@@ -91,7 +91,7 @@ async function renew(parts: ProxySessionParts, lease: ProxySessionLease, ttl: nu
 
 async function revoke({ upstream, clock, logger }: ProxySessionParts, lease: ProxySessionLease): Promise<void> {
   const evenAtTheEnd = { clock, closed: new AbortController().signal }
-  await callAsProxy(evenAtTheEnd, (origin) => upstream.unary(LeaseService, leaseRevoke, lease, origin), RETRY_MS).catch(
+  await callAsProxy(evenAtTheEnd, (caller) => upstream.unary(LeaseService, leaseRevoke, lease, caller), RETRY_MS).catch(
     (error: unknown) => logger.debug('failed to revoke a session', { error }),
   )
 }

@@ -75,9 +75,9 @@ export class GrpcProxy {
   readonly #watchUpstream: Upstream
   readonly #options: ProxyOptions
   readonly #closed = new AbortController()
-  readonly #own: ProxySessionParts
+  readonly #sessionParts: ProxySessionParts
   readonly #cache: RangeCache
-  readonly #feeds: WatchCoalescer
+  readonly #coalescer: WatchCoalescer
   readonly #registry: ProxyRegistry | undefined
   readonly #leasing: LeasedKeyCache | undefined
   #running: Promise<unknown> | undefined
@@ -96,11 +96,12 @@ export class GrpcProxy {
     // No size limit here: `WatchLane` checks each response, so that one large event does not end a shared stream. Watch
     // streams never give their windows back, so these also get a separate memory budget.
     this.#watchUpstream = new Upstream({ ...options, receiveBytesMax: Infinity })
-    this.#feeds = new WatchCoalescer({ ...options, upstream: this.#watchUpstream })
-    this.#own = { upstream: this.upstream, clock, logger, closed: withoutListenerLimit(this.#closed.signal) }
+    this.#coalescer = new WatchCoalescer({ ...options, upstream: this.#watchUpstream })
+    this.#sessionParts = { upstream: this.upstream, clock, logger, closed: withoutListenerLimit(this.#closed.signal) }
     this.#cache = new RangeCache(clock)
-    this.#registry = registration && new ProxyRegistry(this.#own, registration)
-    this.#leasing = leasingPrefix.length > 0 ? new LeasedKeyCache(this.#own, this.#feeds, leasingPrefix) : undefined
+    this.#registry = registration && new ProxyRegistry(this.#sessionParts, registration)
+    this.#leasing =
+      leasingPrefix.length > 0 ? new LeasedKeyCache(this.#sessionParts, this.#coalescer, leasingPrefix) : undefined
   }
 
   /** Starts connecting, and returns the services; their calls wait for a connection. */
@@ -124,7 +125,7 @@ export class GrpcProxy {
         ...WatchService.methods.watch,
         response: DirectWatchCodec,
         endless: true,
-        open: (call) => new ProxyWatchCall(call, this.#feeds),
+        open: (call) => new ProxyWatchCall(call, this.#coalescer),
       }),
       streamMethod({ ...LeaseService.methods.leaseKeepAlive, endless: true, open: (call) => keepAlives.open(call) }),
       registry &&
@@ -156,19 +157,19 @@ export class GrpcProxy {
     const { kind, name } = method
     const endless = ENDLESS.has(name)
     if (kind !== 'unary') {
-      const responses = (request: unknown, origin: CallerContext) =>
-        this.upstream.stream(service, { ...method, kind }, request, origin)
+      const responses = (request: unknown, caller: CallerContext) =>
+        this.upstream.stream(service, { ...method, kind }, request, caller)
       return streamMethod({ ...method, kind, endless, open: (call) => relayStream(call, responses) })
     }
     const changesAnything = CHANGES_ANYTHING.test(name)
-    const respond = async (request: unknown, origin: CallerContext): Promise<unknown> => {
+    const respond = async (request: unknown, caller: CallerContext): Promise<unknown> => {
       try {
-        const response = await this.upstream.unary(service, { ...method, kind }, request, origin)
+        const response = await this.upstream.unary(service, { ...method, kind }, request, caller)
         if (
           request instanceof etcdserverpb.AuthenticateRequest &&
           response instanceof etcdserverpb.AuthenticateResponse
         ) {
-          this.#feeds.onLogin(response.token, request.name)
+          this.#coalescer.onLogin(response.token, request.name)
         }
         return response
       } finally {
@@ -179,7 +180,7 @@ export class GrpcProxy {
     return unaryMethod({
       ...method,
       endless,
-      handle: (request, call) => relayUnary(call, (origin) => respond(request, origin)),
+      handle: (request, call) => relayUnary(call, (caller) => respond(request, caller)),
     })
   }
 
@@ -206,13 +207,13 @@ export class GrpcProxy {
 
   async #sync(): Promise<void> {
     const { clock, logger, syncMs } = this.#options
-    const { closed } = this.#own
-    const list = (origin: CallerContext) =>
-      this.upstream.unary(ClusterService, ClusterService.methods.memberList, { linearizable: true }, origin)
+    const { closed } = this.#sessionParts
+    const list = (caller: CallerContext) =>
+      this.upstream.unary(ClusterService, ClusterService.methods.memberList, { linearizable: true }, caller)
     while (syncMs > 0 && !closed.aborted) {
       await pause(clock, syncMs, closed)
       try {
-        const { members } = await callAsProxy(this.#own, list)
+        const { members } = await callAsProxy(this.#sessionParts, list)
         const found = [...new Set(members.flatMap(({ isLearner, clientUrls }) => (isLearner ? [] : clientUrls)))].sort()
         if (found.length > 0 && found.join() !== this.#listed.join()) this.#use(found)
       } catch (error) {

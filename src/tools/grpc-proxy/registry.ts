@@ -40,7 +40,7 @@ export class ProxyRegistry {
     )
     await holdLease(this.#parts, ttlSeconds, async ({ id }) => {
       const request = messageOf(PutRequest, { key, value, lease: id })
-      await callAsProxy(this.#parts, (origin) => upstream.unary(KVService, KVService.methods.put, request, origin))
+      await callAsProxy(this.#parts, (caller) => upstream.unary(KVService, KVService.methods.put, request, caller))
       logger.info('registered session with lease', { addr: address, 'lease-ttl': ttlSeconds })
     })
   }
@@ -63,7 +63,7 @@ export class ProxyRegistry {
     try {
       const { kvs } = await callAsProxy(
         this.#parts,
-        (origin) => upstream.unary(KVService, KVService.methods.range, request, origin),
+        (caller) => upstream.unary(KVService, KVService.methods.range, request, caller),
         LIST_MS,
       )
       this.#known = kvs.flatMap((kv) => parseProxyRegistration(valueOf(kv)) ?? [])

@@ -70,7 +70,7 @@ export function statusFor(error: unknown): Status {
     : { code: Code.unavailable, message: `grpc-proxy: ${String(error)}` }
 }
 
-export function relayUnary<Res>(call: UnaryCall<Res>, respond: (origin: CallerContext) => Promise<Res>): void {
+export function relayUnary<Res>(call: UnaryCall<Res>, respond: (caller: CallerContext) => Promise<Res>): void {
   const gone = new AbortController()
   call.onCancel(() => gone.abort())
   respond({ headers: headersOf(call), signal: gone.signal }).then(
@@ -82,7 +82,7 @@ export function relayUnary<Res>(call: UnaryCall<Res>, respond: (origin: CallerCo
 /** Passes the responses to one request on, no faster than the client reads them. */
 export function relayStream<Req, Res>(
   call: StreamCall<Res>,
-  responses: (request: Req, origin: CallerContext) => AsyncIterable<Res>,
+  responses: (request: Req, caller: CallerContext) => AsyncIterable<Res>,
 ): StreamHandler<Req> {
   const gone = new AbortController()
   let goOn = (): void => undefined

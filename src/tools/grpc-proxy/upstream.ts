@@ -79,10 +79,10 @@ export class Upstream implements ExchangeContext {
     service: ServiceName,
     method: TypedMethod<Req, Res, 'unary'>,
     request: Req,
-    origin: CallerContext,
+    caller: CallerContext,
   ): Promise<Res> {
     const bytes = this.encode(method, request)
-    origin.signal.throwIfAborted()
+    caller.signal.throwIfAborted()
     let exchange: UnaryExchange | undefined
     const responded = new Promise<Uint8Array>((resolve, reject) => {
       const outcome: OutcomeListener = {
@@ -90,11 +90,11 @@ export class Upstream implements ExchangeContext {
         onResponse: (response) => resolve(response as Uint8Array),
         onFailure: (status) => reject(errorFromStatus(status)),
       }
-      exchange = new UnaryExchange(this, routeOf(service, method), bytes, origin.headers, outcome)
+      exchange = new UnaryExchange(this, routeOf(service, method), bytes, caller.headers, outcome)
       exchange.start()
     })
     try {
-      return this.#decode(method, await untilAborted(origin.signal, responded))
+      return this.#decode(method, await untilAborted(caller.signal, responded))
     } finally {
       exchange?.cancel()
     }

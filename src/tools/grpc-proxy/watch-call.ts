@@ -24,7 +24,7 @@ const cannotResume = (why: string): Status => ({
 export class ProxyWatchCall implements StreamHandler<etcdserverpb.WatchRequest>, WatcherStream {
   readonly headers: CallHeaders
   readonly #call: StreamCall<WatchResponse>
-  readonly #feeds: WatchCoalescer
+  readonly #coalescer: WatchCoalescer
   readonly #watchers = new Map<bigint, ProxyWatcher>()
   /** Requests that wait until earlier watchers are created, because clients match responses by their order. */
   readonly #requests = new RingQueue<QueuedRequest>()
@@ -42,9 +42,9 @@ export class ProxyWatchCall implements StreamHandler<etcdserverpb.WatchRequest>,
   /** ID of the cluster to which this stream's revisions refer. It may stay unknown behind another proxy. */
   #clusterId = NO_CLUSTER
 
-  constructor(call: StreamCall<WatchResponse>, feeds: WatchCoalescer) {
+  constructor(call: StreamCall<WatchResponse>, coalescer: WatchCoalescer) {
     this.#call = call
-    this.#feeds = feeds
+    this.#coalescer = coalescer
     this.headers = headersOf(call)
   }
 
@@ -78,7 +78,7 @@ export class ProxyWatchCall implements StreamHandler<etcdserverpb.WatchRequest>,
       if (this.#isFull() || this.#catchingUp.size >= PROXY_LIMITS.catchingUp) return
       this.#paused.delete(watcher)
       this.#catchingUp.add(watcher)
-      this.#feeds.add(watcher, true)
+      this.#coalescer.add(watcher, true)
     }
   }
 
@@ -120,7 +120,7 @@ export class ProxyWatchCall implements StreamHandler<etcdserverpb.WatchRequest>,
       this.#lastEventRevision = Math.max(this.#lastEventRevision, lastRevision)
       for (const piece of pieces) this.#send(watcher.id, piece)
     } else {
-      this.#feeds.remove(watcher)
+      this.#coalescer.remove(watcher)
       this.#paused.add(watcher)
     }
     this.#endTurn(watcher)
@@ -162,10 +162,10 @@ export class ProxyWatchCall implements StreamHandler<etcdserverpb.WatchRequest>,
   }
 
   #create(watcher: ProxyWatcher): void {
-    if (this.#feeds.watcherCount >= PROXY_LIMITS.watchers) return this.fail(errors.tooManyRequests)
-    this.#feeds.watcherCount++
+    if (this.#coalescer.watcherCount >= PROXY_LIMITS.watchers) return this.fail(errors.tooManyRequests)
+    this.#coalescer.watcherCount++
     this.#creating.add(watcher)
-    this.#feeds.add(watcher)
+    this.#coalescer.add(watcher)
   }
 
   #cancel(id: bigint): void {
@@ -178,8 +178,8 @@ export class ProxyWatchCall implements StreamHandler<etcdserverpb.WatchRequest>,
   }
 
   #drop(watcher: ProxyWatcher): void {
-    this.#feeds.watcherCount--
-    this.#feeds.remove(watcher)
+    this.#coalescer.watcherCount--
+    this.#coalescer.remove(watcher)
     this.#paused.delete(watcher)
     if (watcher.isCreated) this.#watchers.delete(watcher.id)
   }
@@ -191,7 +191,7 @@ export class ProxyWatchCall implements StreamHandler<etcdserverpb.WatchRequest>,
 
   #requestProgress(watcher: ProxyWatcher): void {
     this.#unreported.add(watcher)
-    this.#feeds.requestProgress(watcher)
+    this.#coalescer.requestProgress(watcher)
   }
 
   /**

@@ -110,7 +110,7 @@ class Members {
   readonly keys = ['', '']
   readonly streams = new Set<MemberStream>()
   readonly clock = new HandClock()
-  readonly feeds = new WatchCoalescer({
+  readonly coalescer = new WatchCoalescer({
     upstream: this as unknown as Upstream,
     clock: this.clock,
     metrics: noMetrics,
@@ -186,7 +186,7 @@ class Client implements StreamCall<etcdserverpb.WatchResponse> {
   constructor(members: Members, token: string) {
     this.#members = members
     this.metadata = new Map([['token', token]])
-    this.call = new ProxyWatchCall(this, members.feeds)
+    this.call = new ProxyWatchCall(this, members.coalescer)
   }
 
   watch(key: string, fields: Partial<etcdserverpb.WatchCreateRequest> = {}): void {
@@ -249,7 +249,7 @@ async function run(seed: number): Promise<void> {
   const { below } = seededRandom(seed)
   const members = new Members()
   members.notifies = () => below(10) === 0
-  for (const token of ['bob1', 'bob2']) members.feeds.onLogin(token, 'bob')
+  for (const token of ['bob1', 'bob2']) members.coalescer.onLogin(token, 'bob')
   const clients = ['ann', 'bob1', 'bob1', 'bob2', 'stranger'].map((token) => new Client(members, token))
   for (const client of clients) client.responseBytes = RESPONSE_BYTES
   const writePercent = 5 + below(35)
@@ -282,7 +282,7 @@ async function run(seed: number): Promise<void> {
   }
   // The members see the end of the streams at once.
   await members.move(3)
-  assert.deepEqual([members.streams.size, members.feeds.watcherCount, members.clock.timers], [0, 0, 0])
+  assert.deepEqual([members.streams.size, members.coalescer.watcherCount, members.clock.timers], [0, 0, 0])
 }
 
 t.test('every watcher gets exactly its events, and no header or progress passes one', async (t) => {
@@ -325,8 +325,8 @@ t.test('watchers of one key get events and start again in slices, with one reque
   const perTurn: number[] = []
   let served = 0
   client.send = () => ++served > 0
-  const add = members.feeds.add.bind(members.feeds)
-  members.feeds.add = (watcher) => void (served++, add(watcher))
+  const add = members.coalescer.add.bind(members.coalescer)
+  members.coalescer.add = (watcher) => void (served++, add(watcher))
   members.keys.push('a')
   members.created = 0
   for (const stream of members.streams) stream.isBroken = true
@@ -341,8 +341,8 @@ t.test('watchers of one key get events and start again in slices, with one reque
 
 t.test('only tokens of one user share a watch, and its cancellation reaches no other user', async (t) => {
   const members = new Members()
-  for (const token of ['ann1', 'ann2']) members.feeds.onLogin(token, 'ann')
-  members.feeds.onLogin('bob', 'bob')
+  for (const token of ['ann1', 'ann2']) members.coalescer.onLogin(token, 'ann')
+  members.coalescer.onLogin('bob', 'bob')
   const clients = ['ann1', 'ann2', 'bob', 'ann'].map((token) => new Client(members, token))
   for (const client of clients) client.watch('a')
   // The members see the end of the streams at once.
@@ -441,7 +441,7 @@ t.test('streams end when their watchers would resume in another cluster', async 
   await members.move(15)
   const ended = [{ code: Code.unavailable, message: 'grpc-proxy: cannot resume a watch: the cluster ID has changed' }]
   t.same([live.failures, paused.failures], [ended, ended])
-  t.same([members.feeds.watcherCount, members.watchCount], [0, 0])
+  t.same([members.coalescer.watcherCount, members.watchCount], [0, 0])
 })
 
 t.test('a paused watcher survives a compaction before its first missed event', async (t) => {

@@ -67,12 +67,12 @@ t.test('a follower that lacks one entry lets no other voter go until it has stor
   const disk = await diskOf(t, workbench, m3)
   await cluster.lead(m1)
   const run = (command: string) => quorateCommand(workbench, [command, ...PATIENT, `--endpoints=${m2.endpoint}`])
-  const observer = observerAt(m2)
+  const loader = observerAt(m2)
   /** Returns the page's problems that name m3; undefined if a request of the page has timed out. */
   const page = async (): Promise<string | undefined> => {
-    const picture = await observer.observe()
-    if (picture.lost !== undefined || picture.members.some(({ status }) => status === undefined)) return undefined
-    return problemsOf(picture)
+    const model = await loader.observe()
+    if (model.lost !== undefined || model.members.some(({ status }) => status === undefined)) return undefined
+    return problemsOf(model)
       .flatMap(({ title, advice }) => (title.includes('m3') ? advice : []))
       .join()
   }
@@ -110,9 +110,9 @@ t.test('the stalled disk of a single member is named, although nobody can log in
   await disk.hold()
   t.notOk((await m1.client.attempt('KV/Put', { key: Buffer.from('k') }, { metadata: { token } })).ok)
   const stall = /disk stalled: a write to the log has been unfinished for \d+ s/
-  const observer = observerAt(m1)
+  const loader = observerAt(m1)
   const isShown = async () =>
-    problemsOf(await observer.observe()).some(({ isCritical, advice }) => isCritical && stall.test(advice))
+    problemsOf(await loader.observe()).some(({ isCritical, advice }) => isCritical && stall.test(advice))
   await t.resolves(waitFor('the stall on the page', isShown, polling))
   const status = await quorateCommand(workbench, [
     'status',

@@ -68,20 +68,20 @@ const world = (files?: (fs: FileSystem) => FileSystem) => {
     machine: { applied: { index: index(0), term: term(0) } },
   })
   const receive = async (message: raftpb.Message, bytes: Uint8Array, random = seededRandom(1)): Promise<void> => {
-    const receipt = (await receiver.begin(message))!
+    const writer = (await receiver.begin(message))!
     try {
       for (let at = 0; at < bytes.length;) {
         const length = random.chance(20) ? 1 + random.below(10) : 1 + random.below(100_000)
         const chunk = Uint8Array.from(bytes.subarray(at, at + length))
-        await receipt.write(chunk)
+        await writer.write(chunk)
         chunk.fill(0xff) // It was only borrowed.
         at += length
       }
     } catch (error) {
-      await receipt.abort()
+      await writer.abort()
       throw error
     }
-    await receipt.finish()
+    await writer.finish()
   }
   return { disk, directories, receiver, receive, state }
 }

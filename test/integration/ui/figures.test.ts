@@ -68,9 +68,9 @@ t.test('rates are differences per time', async (t) => {
   work(7, 7)
   const earlier = reading(1000)
   work(100, 5)
-  const figures = figuresBetween(earlier, reading(5000))
-  matches(t, figures.kinds, [{ kind: 'Put', perSecond: 25, count: 100 }])
-  matches(t, figures, { requests: { perSecond: 25 }, failedShare: 0.05 })
+  const rates = figuresBetween(earlier, reading(5000))
+  matches(t, rates.kinds, [{ kind: 'Put', perSecond: 25, count: 100 }])
+  matches(t, rates, { requests: { perSecond: 25 }, failedShare: 0.05 })
   matches(t, figuresBetween(earlier, { ...earlier, atMs: 2000 }), {
     requests: { perSecond: 0, p99: undefined },
     failedShare: 0,

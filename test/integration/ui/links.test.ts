@@ -23,7 +23,7 @@ t.test('names broken links, but not those to a member that does not respond', as
     matched: undefined,
     status: id === 'e' ? undefined : status,
   }))
-  const picture: PageModel = {
+  const model: PageModel = {
     atMs: 0,
     heardMs: 0,
     self: 'a',
@@ -33,13 +33,13 @@ t.test('names broken links, but not those to a member that does not respond', as
     lost: undefined,
     refused: undefined,
     metrics: undefined,
-    figures: undefined,
+    rates: undefined,
     session: 0,
     loads: undefined,
     space: undefined,
   }
   t.same(
-    problemsOf(picture).flatMap(({ title, advice, isCritical }) => (isCritical ? [] : `${title}. ${advice}`)),
+    problemsOf(model).flatMap(({ title, advice, isCritical }) => (isCritical ? [] : `${title}. ${advice}`)),
     [
       'a cannot dial c. At http://c: i/o timeout. Messages take a detour.',
       'a cannot dial d. At http://d: EOF. No messages travel between them: run quorate status before you stop a member.',
@@ -52,10 +52,10 @@ t.test('the stalled disk of a single member is critical', async (t) => {
   const stall = 'disk stalled: a write to the log has been unfinished for 6 s'
   const gateway = { call: async () => ({ header: { member_id: '10' }, leader: '10', errors: [stall] }) }
   const status = await askStatus(gateway as unknown as GatewayClient, [''], 'a')
-  const picture = { members: [{ name: 'm1', status }], mark: 0, eventHistories: [] } as unknown as PageModel
+  const model = { members: [{ name: 'm1', status }], mark: 0, eventHistories: [] } as unknown as PageModel
   matches(
     t,
-    problemsOf(picture).find(({ title }) => title === 'The disk of m1 has stalled'),
+    problemsOf(model).find(({ title }) => title === 'The disk of m1 has stalled'),
     { isCritical: true, advice: `m1: ${stall}. Nothing can be written without a majority.` },
   )
 })

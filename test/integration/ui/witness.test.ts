@@ -23,8 +23,8 @@ function adviceOf(...seen: Seen[]): string[] {
     eventHistoryOf(state === undefined ? {} : { id: 'abc'[i], witness: { state, text: '' } }),
   )
   const metrics = { total: () => 1, samples: () => [] }
-  const picture = { members, mark: 0, eventHistories, metrics } as unknown as PageModel
-  return problemsOf(picture).map(({ isCritical, advice }) => `${isCritical ? 'critical' : 'warning'}: ${advice}`)
+  const model = { members, mark: 0, eventHistories, metrics } as unknown as PageModel
+  return problemsOf(model).map(({ isCritical, advice }) => `${isCritical ? 'critical' : 'warning'}: ${advice}`)
 }
 
 t.test('counts on one of two voters only if it reports that it would go on', async (t) => {

@@ -48,7 +48,7 @@ export class Cluster {
   readonly #timeline: Timeline
   readonly #random: SeededRandom
   readonly #truth: Truth
-  #hub!: InProcessNetwork
+  #network!: InProcessNetwork
   /** Tokens of earlier generations have expired. */
   #tokenGeneration = 0
 
@@ -68,7 +68,7 @@ export class Cluster {
 
   /** Bootstraps a cluster with the data of a snapshot. `token` determines its id. */
   async start(token: string, snapshot: readonly BackendRow[] = []): Promise<void> {
-    this.#hub = new InProcessNetwork(new ProcessClock(this.#timeline), () => undefined)
+    this.#network = new InProcessNetwork(new ProcessClock(this.#timeline), () => undefined)
     const servers = []
     for (const name of NAMES) servers.push(await this.#create(name, token, snapshot))
     this.#truth.begin(servers[0]!.member.revision)
@@ -86,7 +86,7 @@ export class Cluster {
     const { nodes } = this
     this.nodes = []
     for (const { member, clock, calls } of nodes) {
-      this.#hub.isolate(member.id)
+      this.#network.isolate(member.id)
       clock.end()
       for (const breakCall of calls) breakCall()
     }
@@ -108,7 +108,7 @@ export class Cluster {
 
   /** The member still serves clients, but falls behind. */
   isolate({ member }: Node): void {
-    this.#hub.isolate(member.id)
+    this.#network.isolate(member.id)
   }
 
   hang(node: Node): void {
@@ -124,7 +124,7 @@ export class Cluster {
 
   heal(): void {
     this.isCutOff = false
-    this.#hub.rejoinAll()
+    this.#network.rejoinAll()
     for (const { clock } of this.nodes) clock.resume()
   }
 
@@ -144,7 +144,7 @@ export class Cluster {
       clock,
       logger: silentLogger,
       storage,
-      peers: this.#hub,
+      peers: this.#network,
       onFatal: (error: Error) => this.#truth.violate(`a member has failed: ${error.message}`),
       onRemoved: () => undefined,
     }

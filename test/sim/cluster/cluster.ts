@@ -90,7 +90,7 @@ export class SimCluster {
     const peers: ProcessPeers = {
       connect: (id) => (network = new ClusterNetwork(this, id)),
       answer: (id, queries) => this.#queries.set(id, queries),
-      fetchPage: this.#fetchPage,
+      httpGet: this.#httpGet,
     }
     const host: Host = {
       clock: this.clock,
@@ -193,7 +193,7 @@ export class SimCluster {
   }
 
   /** Serves the pages that a member reads before it bootstraps or joins a cluster. */
-  readonly #fetchPage: PeerHttpGet = async (url, path) => {
+  readonly #httpGet: PeerHttpGet = async (url, path) => {
     const node = [...this.nodes.values()].find(({ name }) => peerUrl(name) === url)
     if (node === undefined) throw new PeerUnavailable('nobody is there')
     const { membership } = node.state
@@ -280,22 +280,22 @@ class ClusterNetwork implements RaftNetwork {
     const target = this.#cluster.nodes.get(message.to)?.network.receiver
     const isUp = (): boolean => !signal.aborted && this.#cluster.isConnected(this.#self, message.to)
     if (target === undefined || !isUp() || !this.#cluster.carriesSnapshots) return false
-    let receipt: IncomingSnapshotWriter | undefined
+    let writer: IncomingSnapshotWriter | undefined
     try {
-      receipt = await target.beginSnapshot(message)
-      if (receipt === undefined) return false
+      writer = await target.beginSnapshot(message)
+      if (writer === undefined) return false
       for await (const chunk of chunks) {
         await clock.yieldTurn()
         if (!isUp()) {
-          await receipt.abort()
+          await writer.abort()
           return false
         }
-        await receipt.write(chunk)
+        await writer.write(chunk)
       }
-      await receipt.finish()
+      await writer.finish()
       return true
     } catch (error) {
-      await receipt?.abort()
+      await writer?.abort()
       throw error
     }
   }

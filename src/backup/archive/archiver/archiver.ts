@@ -66,7 +66,7 @@ export class Archiver {
   readonly #log: LogWriter
   readonly #logCheck: MissingLogCheck
   readonly #clockJump: ClockJumpDetector
-  readonly #proof: SameClusterCheck
+  readonly #clusterCheck: SameClusterCheck
   readonly #keyCheck: ArchiveKeyCheck | undefined
   /** Timeline that must not be continued, and the reason. */
   #locked: { readonly timeline: string; readonly reason: string } | undefined
@@ -92,7 +92,7 @@ export class Archiver {
       this.#metrics.revision.set(revision)
     }
     const { signal } = this.#stopping
-    this.#proof = new SameClusterCheck(clock, signal)
+    this.#clusterCheck = new SameClusterCheck(clock, signal)
     this.#log = new LogWriter({
       store,
       clock,
@@ -242,7 +242,7 @@ export class Archiver {
     }
     /** Follows the cluster through one member. A gap is not that member's fault, so it also serves the new timeline. */
     const followAt = async (endpoint: Endpoint): Promise<void> => {
-      const member = await this.#proof.admit(endpoint, position)
+      const member = await this.#clusterCheck.admit(endpoint, position)
       while (!signal.aborted) {
         try {
           await runSession(member)
@@ -250,7 +250,7 @@ export class Archiver {
           if (signal.aborted || !(error instanceof ArchiveGapError || isLocked())) throw error
           this.#reportGap(error instanceof ArchiveGapError ? error.message : this.#locked!.reason)
           position = this.#position = undefined
-          if (member.isGiven) this.#proof.restart()
+          if (member.isGiven) this.#clusterCheck.restart()
           await pause(clock, GAP_PAUSE_MS, signal)
         }
       }
@@ -293,7 +293,7 @@ export class Archiver {
       metrics: this.#metrics,
       everyMs: fullEveryMs,
       endpoints: endpoints.fulls,
-      proof: this.#proof,
+      clusterCheck: this.#clusterCheck,
       position: () => this.#position,
       storedTimeline: () => this.#log.storedTimeline,
       auth: () => this.#auth,

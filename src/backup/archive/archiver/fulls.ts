@@ -37,7 +37,7 @@ export interface FullSnapshotOptions {
   readonly everyMs: number
   /** Endpoints with connections apart from those of the watch, so that a snapshot does not delay events. */
   readonly endpoints: Endpoints
-  readonly proof: SameClusterCheck
+  readonly clusterCheck: SameClusterCheck
   /** Position of the watch; undefined before it runs. */
   readonly position: () => ArchivePosition | undefined
   /** Timeline of the newest log in the store. */
@@ -173,8 +173,8 @@ const takeFull = async (
   endpoint: Endpoint,
   current: ArchivePosition,
 ): Promise<{ name: string; isEnabled: boolean }> => {
-  const { store, clock, proof, position, signal } = options
-  const member = await proof.admit(endpoint, position())
+  const { store, clock, clusterCheck, position, signal } = options
+  const member = await clusterCheck.admit(endpoint, position())
   const known = current.revisions.complete
   // After this linearizable read the member has applied everything that the archive holds.
   const { cluster } = await readClusterRevision(member, signal)

@@ -13,10 +13,10 @@ const scene = () => {
   const position = { timeline: 't', cluster: 'c', revisions: new RevisionJoiner(4) }
   position.revisions.take([A, B], false)
   member.revision = 5
-  const proof = new SameClusterCheck(clock, stopping.signal)
-  const admit = () => proof.admit(member.endpoint(false), position)
+  const clusterCheck = new SameClusterCheck(clock, stopping.signal)
+  const admit = () => clusterCheck.admit(member.endpoint(false), position)
   const verdict = (): Promise<string> => admit().then(() => 'admitted', String)
-  return { clock, stopping, member, position, proof, admit, verdict }
+  return { clock, stopping, member, position, clusterCheck, admit, verdict }
 }
 
 t.test('admits a learned address that repeats the newest revision, however it is divided', async (t) => {
@@ -69,13 +69,13 @@ t.test('waits while bytes arrive, but not for a silent watch or after the stop',
 })
 
 t.test('a given address needs no proof', async (t) => {
-  const { member, proof } = scene()
-  await proof.admit(member.endpoint(true), undefined)
+  const { member, clusterCheck } = scene()
+  await clusterCheck.admit(member.endpoint(true), undefined)
   t.same(member.calls, [])
 })
 
 t.test('a proof holds for one connection and one history', async (t) => {
-  const { stopping, member, proof, admit, verdict } = scene()
+  const { stopping, member, clusterCheck, admit, verdict } = scene()
   const watch = () => watchAll(proven, 5, stopping.signal, () => undefined)[Symbol.asyncIterator]()
   member.send({ events: [A, B] })
   const [proven, first] = [await admit(), member.connection]
@@ -91,6 +91,6 @@ t.test('a proof holds for one connection and one history', async (t) => {
   t.match(await verdict(), /^Unproven/)
   t.match(await verdict(), /^Unproven/)
   member.connection = first
-  proof.restart()
+  clusterCheck.restart()
   t.match(await verdict(), /^Unproven/)
 })

@@ -23,15 +23,15 @@ const QUEUED_MAX = 4096
 export class BucketLog implements ArchiveWriter {
   readonly #bucket: S3Bucket
   readonly #name: string
-  readonly #sweeper: LogPartRemover
+  readonly #partRemover: LogPartRemover
   #parts: { readonly name: string; readonly bytes: Uint8Array }[] = []
   #sizeBytes = 0
   #isOver = false
 
-  constructor(bucket: S3Bucket, name: string, sweeper: LogPartRemover) {
+  constructor(bucket: S3Bucket, name: string, partRemover: LogPartRemover) {
     this.#bucket = bucket
     this.#name = name
-    this.#sweeper = sweeper
+    this.#partRemover = partRemover
   }
 
   async append(bytes: Uint8Array, isLast = false): Promise<void> {
@@ -56,13 +56,13 @@ export class BucketLog implements ArchiveWriter {
     // Never write the log's name twice. Even a final append that failed may still arrive there, with other content.
     if (this.#isOver || this.#parts.length === 0) return
     this.#isOver = true
-    await this.#replaceParts(this.#name, []).catch(this.#sweeper.onFailure)
+    await this.#replaceParts(this.#name, []).catch(this.#partRemover.onFailure)
   }
 
   async #replaceParts(name: string, more: readonly Uint8Array[]): Promise<Uint8Array> {
     const content = concatBytes([...this.#parts.map(({ bytes }) => bytes), ...more])
     await this.#bucket.put(name, content)
-    this.#sweeper.add(this.#parts.splice(0).map((part) => part.name))
+    this.#partRemover.add(this.#parts.splice(0).map((part) => part.name))
     return content
   }
 }

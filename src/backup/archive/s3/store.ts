@@ -47,7 +47,7 @@ export class S3Store implements ArchiveStore {
   readonly #temporary: string
   readonly #memoryBytesMax: number
   readonly #joined: JoinedFiles
-  readonly #sweeper: LogPartRemover
+  readonly #partRemover: LogPartRemover
   /** Name of the newest log, which may exist only in parts. */
   #created = ''
   #files = 0
@@ -61,7 +61,7 @@ export class S3Store implements ArchiveStore {
     this.location = bucket.url
     this.#memoryBytesMax = memoryBytesMax
     this.logAgeMaxMs = isWriter ? LOG_AGE_MAX_MS : ANY_LOG_AGE_MAX_MS
-    this.#sweeper = new LogPartRemover(bucket, (error) =>
+    this.#partRemover = new LogPartRemover(bucket, (error) =>
       logger.warn('backup: cannot tidy up', { place: bucket.url, error }),
     )
     this.#joined = new JoinedFiles({
@@ -75,7 +75,7 @@ export class S3Store implements ArchiveStore {
 
   /** Aborts unfinished uploads of archivers that no longer run. Never rejects. */
   prepare(nowMs: number): Promise<void> {
-    return this.#bucket.endUploads(nowMs - UPLOAD_MAX_MS, isArchiveName).catch(this.#sweeper.onFailure)
+    return this.#bucket.endUploads(nowMs - UPLOAD_MAX_MS, isArchiveName).catch(this.#partRemover.onFailure)
   }
 
   list(): Promise<ArchiveFile[]> {
@@ -130,7 +130,7 @@ export class S3Store implements ArchiveStore {
     if (name === this.#created || (await this.#bucket.has(name)))
       throw new Error(`${this.location}/${name}: exists already`)
     this.#created = name
-    return new BucketLog(this.#bucket, name, this.#sweeper)
+    return new BucketLog(this.#bucket, name, this.#partRemover)
   }
 
   async save(
@@ -155,7 +155,7 @@ export class S3Store implements ArchiveStore {
   }
 
   idle(): Promise<void> {
-    return this.#sweeper.idle()
+    return this.#partRemover.idle()
   }
 
   close(): void {

@@ -6,13 +6,13 @@ import { WAITING_CALL_BYTES, type WaitingCallMemory } from '../../../env/index.j
 type Settle = (isApplied: boolean) => void
 
 export class IndexWaits {
-  readonly #room: WaitingCallMemory
+  readonly #waitingMemory: WaitingCallMemory
   /** The waiters, by the index that they wait for. All of these indexes are above the applied one. */
   readonly #waits = new Map<number, Set<Settle>>()
   #appliedIndex = 0
 
-  constructor(room: WaitingCallMemory) {
-    this.#room = room
+  constructor(waitingMemory: WaitingCallMemory) {
+    this.#waitingMemory = waitingMemory
   }
 
   get appliedIndex(): number {
@@ -32,19 +32,19 @@ export class IndexWaits {
    * `gaveUp` aborts, or `close` is called.
    */
   wait(index: number, gaveUp: AbortSignal | undefined): Promise<boolean> {
-    if (gaveUp?.aborted === true || !this.#room.hasRoom()) return Promise.resolve(false)
+    if (gaveUp?.aborted === true || !this.#waitingMemory.hasRoom()) return Promise.resolve(false)
     return new Promise((resolve) => {
       const waits = this.#waits.get(index) ?? new Set()
       const settle: Settle = (isApplied) => {
         gaveUp?.removeEventListener('abort', onGivenUp)
         waits.delete(settle)
         if (waits.size === 0) this.#waits.delete(index)
-        this.#room.leave(WAITING_CALL_BYTES)
+        this.#waitingMemory.leave(WAITING_CALL_BYTES)
         resolve(isApplied)
       }
       const onGivenUp = (): void => settle(false)
       gaveUp?.addEventListener('abort', onGivenUp)
-      this.#room.enter(WAITING_CALL_BYTES)
+      this.#waitingMemory.enter(WAITING_CALL_BYTES)
       this.#waits.set(index, waits.add(settle))
     })
   }

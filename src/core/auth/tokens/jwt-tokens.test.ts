@@ -270,8 +270,8 @@ t.test('refuses corrupt keys and tokens without a crash', async (t) => {
   const token = await issued(tokens)
   for (let i = 0; i < 500; i++) {
     // Some texts decode to the same bytes; none may give another result.
-    const checked = await tokens.check(damaged(token))
-    if (checked !== undefined && !t.same(checked, { name: 'ann', authRevision: 7 })) return
+    const identity = await tokens.check(damaged(token))
+    if (identity !== undefined && !t.same(identity, { name: 'ann', authRevision: 7 })) return
   }
   for (let i = 0; i < 300; i++) {
     const [signMethod, privateKeyFile] = METHODS[random.below(METHODS.length - 3)]!
@@ -285,13 +285,13 @@ t.test('refuses corrupt keys and tokens without a crash', async (t) => {
 })
 
 t.test('limits the cache of verified tokens', async (t) => {
-  const remembered = new VerifiedTokenCache()
-  const checked = { name: 'u', authRevision: 1 }
-  for (let i = 0; i <= CACHED_TOKENS_MAX; i++) remembered.add(`t${i}`, checked, 10)
-  remembered.add('x'.repeat(5000), checked, 10)
-  t.equal(remembered.size, CACHED_TOKENS_MAX)
-  t.equal(remembered.find('t0', 5), undefined)
-  t.equal(remembered.find('t1', 5), checked)
-  t.equal(remembered.find('t1', 10), undefined)
-  t.equal(remembered.size, CACHED_TOKENS_MAX - 1)
+  const tokenCache = new VerifiedTokenCache()
+  const identity = { name: 'u', authRevision: 1 }
+  for (let i = 0; i <= CACHED_TOKENS_MAX; i++) tokenCache.add(`t${i}`, identity, 10)
+  tokenCache.add('x'.repeat(5000), identity, 10)
+  t.equal(tokenCache.size, CACHED_TOKENS_MAX)
+  t.equal(tokenCache.find('t0', 5), undefined)
+  t.equal(tokenCache.find('t1', 5), identity)
+  t.equal(tokenCache.find('t1', 10), undefined)
+  t.equal(tokenCache.size, CACHED_TOKENS_MAX - 1)
 })

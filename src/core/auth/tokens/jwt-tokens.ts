@@ -37,51 +37,51 @@ interface KeyFiles {
  * Reads the keys and watches their files.
  * @throws Error with etcd's text when the options cannot work.
  */
-export async function openJwtTokens(options: JwtOptions, seams: JwtTokensParts): Promise<AuthTokenProvider> {
+export async function openJwtTokens(options: JwtOptions, parts: JwtTokensParts): Promise<AuthTokenProvider> {
   try {
-    const files = await readOptions(options, seams)
-    const keys = keysOf(files, options, seams)
+    const files = await readOptions(options, parts)
+    const keys = keysOf(files, options, parts)
     // Imported here: only few servers need it, and it takes a tenth of a second.
-    return new JwtTokens(options, seams, await import('jose'), files, keys)
+    return new JwtTokens(options, parts, await import('jose'), files, keys)
   } catch (error) {
-    seams.logger.warn('failed to create token provider', { error })
+    parts.logger.warn('failed to create token provider', { error })
     throw error
   }
 }
 
-async function readOptions(options: JwtOptions, seams: JwtTokensParts): Promise<KeyFiles> {
+async function readOptions(options: JwtOptions, parts: JwtTokensParts): Promise<KeyFiles> {
   try {
-    const files = await readKeyFiles(options, seams)
+    const files = await readKeyFiles(options, parts)
     if (isSignMethod(options.signMethod)) return files
     throw new Error('auth: invalid auth signature method')
   } catch (error) {
-    seams.logger.error('problem loading JWT options', { error })
+    parts.logger.error('problem loading JWT options', { error })
     throw new Error('auth: invalid auth options', { cause: error })
   }
 }
 
 class JwtTokens implements AuthTokenProvider {
   readonly #options: JwtOptions
-  readonly #seams: JwtTokensParts
+  readonly #parts: JwtTokensParts
   readonly #jose: Jose
   readonly #timer: Timer
   #files: KeyFiles
-  /** The current keys. Replacing them also clears `#remembered`, so that tokens of an old key are verified again. */
+  /** The current keys. Replacing them also clears `#tokenCache`, so that tokens of an old key are verified again. */
   #keys: JwtKeys
-  #remembered = new VerifiedTokenCache()
+  #tokenCache = new VerifiedTokenCache()
   /** Tokens being verified for the first time; concurrent calls share the result. */
   readonly #checks = new TextMap<string, Promise<TokenIdentity | undefined>>()
   #isReading = false
   /** Result of the last attempt to read the files, to log each problem once. */
   #problem = ''
 
-  constructor(options: JwtOptions, seams: JwtTokensParts, jose: Jose, files: KeyFiles, keys: JwtKeys) {
+  constructor(options: JwtOptions, parts: JwtTokensParts, jose: Jose, files: KeyFiles, keys: JwtKeys) {
     this.#options = options
-    this.#seams = seams
+    this.#parts = parts
     this.#jose = jose
     this.#files = files
     this.#keys = keys
-    this.#timer = seams.clock.every(KEY_CHECK_MS, () => void this.#readAgain())
+    this.#timer = parts.clock.every(KEY_CHECK_MS, () => void this.#readAgain())
   }
 
   prefix(): string {
@@ -96,14 +96,14 @@ class JwtTokens implements AuthTokenProvider {
     const { signing } = this.#keys
     if (signing === undefined) return errors.tokenVerifyOnly
     const { signMethod, ttlMs } = this.#options
-    const exp = Math.floor((this.#seams.clock.wallMs() + ttlMs) / 1000)
+    const exp = Math.floor((this.#parts.clock.wallMs() + ttlMs) / 1000)
     try {
       return await new this.#jose.SignJWT({ exp, revision: authRevision, username: user })
         .setProtectedHeader({ alg: signMethod, typ: 'JWT' })
         .sign(signing)
     } catch (error) {
       // The key's elliptic curve does not fit the signing method. etcd also notices that only when it signs.
-      this.#seams.logger.warn('failed to sign a JWT token', { 'user-name': user, revision: authRevision, error })
+      this.#parts.logger.warn('failed to sign a JWT token', { 'user-name': user, revision: authRevision, error })
       return errors.tokenKeyInvalid
     }
   }
@@ -113,7 +113,7 @@ class JwtTokens implements AuthTokenProvider {
   }
 
   check(token: string): TokenIdentity | undefined | Promise<TokenIdentity | undefined> {
-    const remembered = this.#remembered.find(token, this.#seams.clock.wallMs())
+    const remembered = this.#tokenCache.find(token, this.#parts.clock.wallMs())
     if (remembered !== undefined) return remembered
     const running = this.#checks.get(token)
     if (running !== undefined) return running
@@ -135,11 +135,11 @@ class JwtTokens implements AuthTokenProvider {
   }
 
   async #verify(token: string): Promise<TokenIdentity | undefined> {
-    const remembered = this.#remembered
+    const tokenCache = this.#tokenCache
     try {
       const { payload } = await this.#jose.jwtVerify(token, this.#keys.verifying, {
         algorithms: [this.#options.signMethod],
-        currentDate: new Date(this.#seams.clock.wallMs()),
+        currentDate: new Date(this.#parts.clock.wallMs()),
       })
       const { username, revision, exp } = payload
       if (typeof username !== 'string') throw new Error('failed to obtain user claims from jwt token')
@@ -147,10 +147,10 @@ class JwtTokens implements AuthTokenProvider {
         throw new Error('failed to obtain revision claims from jwt token')
       }
       const checked = { name: username, authRevision: Math.trunc(revision) }
-      remembered.add(token, checked, exp === undefined ? Number.POSITIVE_INFINITY : exp * 1000)
+      tokenCache.add(token, checked, exp === undefined ? Number.POSITIVE_INFINITY : exp * 1000)
       return checked
     } catch (error) {
-      this.#seams.logger.warn('failed to parse a JWT token', { error })
+      this.#parts.logger.warn('failed to parse a JWT token', { error })
       return undefined
     }
   }
@@ -159,14 +159,14 @@ class JwtTokens implements AuthTokenProvider {
   async #readAgain(): Promise<void> {
     if (this.#isReading) return
     this.#isReading = true
-    const { logger } = this.#seams
+    const { logger } = this.#parts
     try {
-      const files = await readKeyFiles(this.#options, this.#seams)
+      const files = await readKeyFiles(this.#options, this.#parts)
       this.#problem = ''
       if (isEqual(files, this.#files)) return
       this.#files = files
-      this.#keys = keysOf(files, this.#options, this.#seams)
-      this.#remembered = new VerifiedTokenCache()
+      this.#keys = keysOf(files, this.#options, this.#parts)
+      this.#tokenCache = new VerifiedTokenCache()
       this.#checks.clear()
       logger.info('loaded changed keys of JWT tokens')
     } catch (error) {

@@ -133,18 +133,18 @@ t.test('a token is valid with the index before its entry too, as etcd makes it',
 })
 
 t.test('any number of requests wait for their tokens', async (t) => {
-  const room = new WaitingCallMemory()
-  const { tokens } = setUp({ room })
+  const waitingMemory = new WaitingCallMemory()
+  const { tokens } = setUp({ waitingMemory })
   const waits = Array.from({ length: 11_000 }, async () => tokens.check('a.7'))
   tokens.assign({ user: 'u', authRevision: 5, prefix: 'a', index: 7 })
   tokens.applied(7)
-  t.same([(await Promise.all(waits)).includes(undefined), room.heldBytes], [false, 0])
+  t.same([(await Promise.all(waits)).includes(undefined), waitingMemory.heldBytes], [false, 0])
 })
 
 t.test('limits waits by their memory', async (t) => {
-  const room = new WaitingCallMemory()
-  room.hasRoom = () => room.heldBytes < 2 * WAITING_CALL_BYTES
-  const { tokens } = setUp({ room })
+  const waitingMemory = new WaitingCallMemory()
+  waitingMemory.hasRoom = () => waitingMemory.heldBytes < 2 * WAITING_CALL_BYTES
+  const { tokens } = setUp({ waitingMemory })
   const waits = [tokens.check('a.3'), tokens.check('b.1')]
   t.equal(await tokens.check('c.2'), undefined)
   tokens.assign({ user: 'u', authRevision: 5, prefix: 'b', index: 1 })

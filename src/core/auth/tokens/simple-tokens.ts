@@ -19,7 +19,7 @@ export interface SimpleTokensOptions {
   /** Default: `SIMPLE_TOKENS_MAX`. */
   readonly tokensMax?: number
   /** Limits the memory of requests that wait until the login entry of their token is applied. */
-  readonly room?: WaitingCallMemory
+  readonly waitingMemory?: WaitingCallMemory
 }
 
 /** Maximum number of tokens. Beyond it, roughly the least recently used one is evicted. */
@@ -37,7 +37,7 @@ const LOOKS = 4
 /** Shared by all tokens of a user, so that all of them can be revoked in one step. */
 interface Owner {
   /** Cached result of `check` for this user's tokens. It is replaced when the auth revision changes. */
-  checked: TokenIdentity
+  identity: TokenIdentity
   isForgotten: boolean
   tokens: number
 }
@@ -65,7 +65,7 @@ export class SimpleTokens implements AuthTokenProvider {
     this.#options = options
     this.#ttlMs = (options.ttlSeconds === 0 ? TTL_DEFAULT_SECONDS : options.ttlSeconds) * 1000
     this.#tokensMax = options.tokensMax ?? SIMPLE_TOKENS_MAX
-    this.#waits = new IndexWaits(options.room ?? new WaitingCallMemory())
+    this.#waits = new IndexWaits(options.waitingMemory ?? new WaitingCallMemory())
   }
 
   /** Number of tokens in memory, including expired ones. */
@@ -133,8 +133,8 @@ export class SimpleTokens implements AuthTokenProvider {
     if (owner.isForgotten || nowMs - entry.usedMs > this.#ttlMs) return undefined
     entry.usedMs = nowMs
     const authRevision = this.#options.authRevision()
-    if (owner.checked.authRevision !== authRevision) owner.checked = { name: owner.checked.name, authRevision }
-    return owner.checked
+    if (owner.identity.authRevision !== authRevision) owner.identity = { name: owner.identity.name, authRevision }
+    return owner.identity
   }
 
   /**
@@ -166,7 +166,7 @@ export class SimpleTokens implements AuthTokenProvider {
   #ownerOf(name: string): Owner {
     const known = this.#owners.get(name)
     if (known !== undefined) return known
-    const owner = { checked: { name, authRevision: this.#options.authRevision() }, isForgotten: false, tokens: 0 }
+    const owner = { identity: { name, authRevision: this.#options.authRevision() }, isForgotten: false, tokens: 0 }
     this.#owners.set(name, owner)
     return owner
   }
@@ -203,7 +203,7 @@ export class SimpleTokens implements AuthTokenProvider {
     this.#entries.delete(token)
     const { owner } = entry
     owner.tokens--
-    if (owner.tokens === 0 && !owner.isForgotten) this.#owners.delete(owner.checked.name)
+    if (owner.tokens === 0 && !owner.isForgotten) this.#owners.delete(owner.identity.name)
   }
 }
 

@@ -8,7 +8,7 @@ export const CACHED_TOKENS_MAX = 10_000
 const REMEMBERED_TOKEN_CHARS_MAX = 4_096
 
 interface Remembered {
-  readonly checked: TokenIdentity
+  readonly identity: TokenIdentity
   readonly endsMs: number
 }
 
@@ -20,7 +20,7 @@ export class VerifiedTokenCache {
   }
 
   /** Caches a verified token until `endsMs`, its expiry in wall-clock time. */
-  add(token: string, checked: TokenIdentity, endsMs: number): void {
+  add(token: string, identity: TokenIdentity, endsMs: number): void {
     if (token.length > REMEMBERED_TOKEN_CHARS_MAX) return
     if (this.#tokens.size >= CACHED_TOKENS_MAX && !this.#tokens.has(token)) {
       for (const oldest of this.#tokens.keys()) {
@@ -28,13 +28,13 @@ export class VerifiedTokenCache {
         break
       }
     }
-    this.#tokens.set(token, { checked, endsMs })
+    this.#tokens.set(token, { identity, endsMs })
   }
 
   find(token: string, nowMs: number): TokenIdentity | undefined {
     const found = this.#tokens.get(token)
     if (found === undefined) return undefined
-    if (nowMs < found.endsMs) return found.checked
+    if (nowMs < found.endsMs) return found.identity
     this.#tokens.delete(token)
     return undefined
   }

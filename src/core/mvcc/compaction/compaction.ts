@@ -302,16 +302,16 @@ export class Compactor {
     const { index, log, backend, hashes, logger, clock, observer } = this.#parts
     const begun = clock.monotonicMs()
     const survivors = yield* CompactionSurvivors.collectSteps(index, log, at)
-    let rule: HashRevisionFilter | undefined
+    let filter: HashRevisionFilter | undefined
     if (previous !== undefined) {
       const isFiltered = yield* hasSurvivorSteps(index, at, true)
-      rule = {
+      filter = {
         previous,
         counted: isFiltered ? survivors : yield* CompactionSurvivors.collectSteps(index, log, previous),
       }
     }
     const rows = new ReadAhead(log, backend, at)
-    const sweep = new CompactionSweep(index, log, rows, survivors, rule)
+    const sweep = new CompactionSweep(index, log, rows, survivors, filter)
     try {
       yield* this.#sweepSteps(sweep)
     } finally {

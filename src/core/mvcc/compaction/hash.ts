@@ -46,15 +46,15 @@ export interface HashRevisionFilter {
 export class RevisionHasher {
   readonly #lost: LostPuts
   readonly #at: number
-  readonly #rule: HashRevisionFilter
+  readonly #filter: HashRevisionFilter
   #hash = crc32c(KEY_BUCKET)
   /** Like `#hash`, but including the puts that etcd loses (keys/lost-puts.ts). */
   #wholeHash = this.#hash
 
-  constructor(lost: LostPuts, at: number, rule: HashRevisionFilter) {
+  constructor(lost: LostPuts, at: number, filter: HashRevisionFilter) {
     this.#lost = lost
     this.#at = at
-    this.#rule = rule
+    this.#filter = filter
   }
 
   /**
@@ -62,13 +62,13 @@ export class RevisionHasher {
    * Otherwise returns undefined. `next` is the following chunk, whose start bounds the revisions of `chunk`.
    */
   partOf(chunk: Chunk, next: Chunk | undefined): Digest | undefined {
-    const { previous, counted } = this.#rule
+    const { previous, counted } = this.#filter
     if (chunk.digestCount === 0 || next === undefined || next.main > this.#at) return undefined
     if (chunk.main > previous) return chunk.deadCount === 0 ? digestOfChunk(chunk) : undefined
     if (next.main > previous || this.#lost.hasBetween(chunk.main, next.main)) return undefined
     // The digest covers all revisions that are not dead, and the survivors are a subset of those. So if the counts are
     // equal, the digest covers exactly the survivors.
-    const count = counted?.census.countOf(chunk, next)
+    const count = counted?.survivorCounts.countOf(chunk, next)
     if (count === chunk.digestCount) return digestOfChunk(chunk)
     return count === 0 ? EMPTY_DIGEST : undefined
   }
@@ -85,7 +85,7 @@ export class RevisionHasher {
    * puts.
    */
   addRow(view: ChunkView, from = 0): Digest {
-    const { previous, counted } = this.#rule
+    const { previous, counted } = this.#filter
     const counts = (i: number): boolean => {
       const main = view.main(i)
       return i >= from && main <= this.#at && (main > previous || counted?.has(view, i, main, view.sub(i)) === true)
@@ -99,7 +99,7 @@ export class RevisionHasher {
 
   result(): HashKvResult {
     const wholeHash = this.#wholeHash === this.#hash ? undefined : this.#wholeHash
-    return { hash: this.#hash, wholeHash, compactRevision: this.#rule.previous, hashRevision: this.#at }
+    return { hash: this.#hash, wholeHash, compactRevision: this.#filter.previous, hashRevision: this.#at }
   }
 }
 

@@ -31,24 +31,26 @@ function merge(log: RevisionLog, pos: number): void {
 
 t.test('a merged chunk has no count, and the others keep theirs', async (t) => {
   const log = logOf(5, 5000)
-  const census = runStepsToEnd(SurvivorCounts.beginSteps(log))
-  for (const main of [3, 4]) census.add(main, 0)
+  const survivorCounts = runStepsToEnd(SurvivorCounts.beginSteps(log))
+  for (const main of [3, 4]) survivorCounts.add(main, 0)
   merge(log, 1)
   t.strictSame(
-    [0, 1, 2].map((pos) => census.countOf(log.chunkAt(pos)!, log.chunkAt(pos + 1)!)),
+    [0, 1, 2].map((pos) => survivorCounts.countOf(log.chunkAt(pos)!, log.chunkAt(pos + 1)!)),
     [0, undefined, 1],
   )
 })
 
-t.test('a census continues at its revision when chunks go during a pause', async (t) => {
+t.test('counting continues at its revision when chunks go during a pause', async (t) => {
   const log = logOf(0, 0)
   for (let main = 1; main <= 10_000; main++) log.adopt(main, 0, 5000, 0, 0, 0)
   const steps = SurvivorCounts.beginSteps(log)
   t.notOk(steps.next().done)
   log.replace(0, 100, [])
-  const census = runStepsToEnd(steps)
-  for (let main = 101; main <= 10_000; main++) census.add(main, 0)
-  const counts = Array.from({ length: 9899 }, (_, pos) => census.countOf(log.chunkAt(pos)!, log.chunkAt(pos + 1)!))
+  const survivorCounts = runStepsToEnd(steps)
+  for (let main = 101; main <= 10_000; main++) survivorCounts.add(main, 0)
+  const counts = Array.from({ length: 9899 }, (_, pos) =>
+    survivorCounts.countOf(log.chunkAt(pos)!, log.chunkAt(pos + 1)!),
+  )
   t.ok(counts.every((count) => count === 1))
 })
 

@@ -30,18 +30,18 @@ export class SurvivorCounts {
     this.#counts = new Uint16Array(lengthMax)
   }
 
-  /** Returns a census with a count of 0 for each chunk of `log`. */
+  /** Returns a count of 0 for each chunk of `log`. */
   static *beginSteps(log: RevisionLog): Steps<SurvivorCounts> {
-    const census = new SurvivorCounts(log.chunkCount)
-    for (let pos = 0; census.#length < census.#mains.length && pos < log.chunkCount;) {
+    const survivorCounts = new SurvivorCounts(log.chunkCount)
+    for (let pos = 0; survivorCounts.#length < survivorCounts.#mains.length && pos < log.chunkCount;) {
       const { main, sub } = log.chunkAt(pos++)!
-      census.#mains[census.#length] = main
-      census.#subs[census.#length] = sub
-      if (++census.#length % STEP_CHUNKS !== 0) continue
+      survivorCounts.#mains[survivorCounts.#length] = main
+      survivorCounts.#subs[survivorCounts.#length] = sub
+      if (++survivorCounts.#length % STEP_CHUNKS !== 0) continue
       yield
       pos = log.placeOf(main, sub)
     }
-    return census
+    return survivorCounts
   }
 
   add(main: number, sub: number): void {

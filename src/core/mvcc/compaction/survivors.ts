@@ -31,7 +31,7 @@ const KEYS_PER_BLOCK = 64
 export class CompactionSurvivors {
   readonly at: number
   /** Number of survivors in each chunk. */
-  readonly census: SurvivorCounts
+  readonly survivorCounts: SurvivorCounts
   readonly #index: KeyIndex
   readonly #blocksMax: number
   /** Offset of each block in `#bits`, keyed by `blockOf`. A block that exists has the bits of all its survivors. */
@@ -46,8 +46,8 @@ export class CompactionSurvivors {
    */
   readonly #remembered = new TextMap<Key, KeyState>()
 
-  private constructor(index: KeyIndex, census: SurvivorCounts, at: number, blocksMax: number) {
-    this.census = census
+  private constructor(index: KeyIndex, survivorCounts: SurvivorCounts, at: number, blocksMax: number) {
+    this.survivorCounts = survivorCounts
     this.at = at
     this.#index = index
     this.#blocksMax = blocksMax
@@ -85,7 +85,7 @@ export class CompactionSurvivors {
   }
 
   #add(main: number, sub: number): void {
-    this.census.add(main, sub)
+    this.survivorCounts.add(main, sub)
     if (sub >= BLOCK_BITS) return
     const blocks = this.#blocks
     let offset = blocks.get(blockOf(main, sub))

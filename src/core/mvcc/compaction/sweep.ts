@@ -70,7 +70,7 @@ export class CompactionSweep {
     log: RevisionLog,
     rows: ReadAhead,
     survivors: CompactionSurvivors,
-    rule: HashRevisionFilter | undefined,
+    filter: HashRevisionFilter | undefined,
     pos = 0,
   ) {
     this.#pos = pos
@@ -79,7 +79,7 @@ export class CompactionSweep {
     this.#rows = rows
     this.#at = survivors.at
     this.#survivors = survivors
-    this.#hasher = rule && new RevisionHasher(index.lost, survivors.at, rule)
+    this.#hasher = filter && new RevisionHasher(index.lost, survivors.at, filter)
   }
 
   /** Returns etcd's hash of this compaction, if it makes one; valid when the pass is over. */
@@ -126,15 +126,15 @@ export class CompactionSweep {
     return isOver
   }
 
-  /** Tells from the census how many of its revisions the chunk at `pos` keeps. Undefined when only its row can tell. */
+  /** Tells from the survivor counts how many revisions the chunk at `pos` keeps. Undefined if only its row can. */
   #keeps(pos: number): 'all' | 'none' | undefined {
     const chunk = this.#log.chunkAt(pos)!
     const next = this.#log.chunkAt(pos + 1)
-    // The census is incomplete for a chunk that reaches the compact revision: tombstones at that revision and all later
+    // The count is incomplete for a chunk that reaches the compact revision: tombstones at that revision and all later
     // revisions survive, but are not counted.
     if (chunk.digestCount === 0 || next === undefined || next.main >= this.#at) return undefined
     if (this.#index.lost.hasBetween(chunk.main, next.main)) return undefined
-    const count = this.#survivors.census.countOf(chunk, next)
+    const count = this.#survivors.survivorCounts.countOf(chunk, next)
     if (count === chunk.digestCount) return 'all'
     return count === 0 ? 'none' : undefined
   }

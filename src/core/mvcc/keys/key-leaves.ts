@@ -42,7 +42,7 @@ const PAGE_BITS = 7
 const PAGE_LEAVES = 1 << PAGE_BITS
 
 export class KeyTreeLeaves {
-  readonly #names: KeyRecordResolver
+  readonly #resolver: KeyRecordResolver
   readonly #keysMax: number
   readonly #leafWords: number
   // Each page is accessed both as 32-bit words and as doubles.
@@ -51,8 +51,8 @@ export class KeyTreeLeaves {
   #count = 0
   #firstUnused = NO_LEAF
 
-  constructor(names: KeyRecordResolver, keysMax: number) {
-    this.#names = names
+  constructor(resolver: KeyRecordResolver, keysMax: number) {
+    this.#resolver = resolver
     this.#keysMax = keysMax
     this.#leafWords = Math.ceil((HEAD_WORDS + 3 * keysMax) / LINE_WORDS) * LINE_WORDS
   }
@@ -126,7 +126,7 @@ export class KeyTreeLeaves {
     const words = this.#wordsOf(leaf)
     const ids = this.#idsAt(leaf)
     let count = 0
-    for (let i = from; i < end; i++) if (this.#names.existedAt(words[ids + i]!, revision)) count++
+    for (let i = from; i < end; i++) if (this.#resolver.existedAt(words[ids + i]!, revision)) count++
     return count
   }
 
@@ -138,8 +138,8 @@ export class KeyTreeLeaves {
     let live = 0
     let since = 0
     for (let i = ids; i < end; i++) {
-      if (this.#names.isLive(words[i]!)) live++
-      since = Math.max(since, this.#names.sinceOf(words[i]!))
+      if (this.#resolver.isLive(words[i]!)) live++
+      since = Math.max(since, this.#resolver.sinceOf(words[i]!))
     }
     words[at + LIVE] = live
     this.#numbersOf(leaf)[(at + SINCE) >> 1] = since
@@ -150,7 +150,7 @@ export class KeyTreeLeaves {
   }
 
   keyAt(leaf: number, pos: number): Key {
-    return this.#names.keyOf(this.idAt(leaf, pos))
+    return this.#resolver.keyOf(this.idAt(leaf, pos))
   }
 
   /** Calls `visit` with the ids in positions [from, end), in key order. */

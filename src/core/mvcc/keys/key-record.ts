@@ -130,7 +130,7 @@ export class KeyRecords implements KeyRecordResolver {
   hasBoxedRevisions = false
   readonly #table = new PageTable(NO_PAGE, PAGES_MAX)
   readonly #pages = this.#table.pages
-  readonly #supply = new SlotAllocator(this.#table, {
+  readonly #allocator = new SlotAllocator(this.#table, {
     slotsPerPage: PAGE_RECORDS,
     numbersPerSlot: NUMBERS,
     newPage: () => new Page(PAGE_RECORDS),
@@ -175,7 +175,7 @@ export class KeyRecords implements KeyRecordResolver {
     this.#size--
     this.keyBytes -= this.keyOf(id).length
     this.#cursor.moveTo(id).clear()
-    this.#supply.giveBack(id >>> PAGE_BITS, id % PAGE_RECORDS)
+    this.#allocator.giveBack(id >>> PAGE_BITS, id % PAGE_RECORDS)
   }
 
   keyOf(id: number): Key {
@@ -199,8 +199,8 @@ export class KeyRecords implements KeyRecordResolver {
   }
 
   #take(key: Key): number {
-    const slot = this.#supply.take()
-    const id = this.#supply.pageNumber * PAGE_RECORDS + slot
+    const slot = this.#allocator.take()
+    const id = this.#allocator.pageNumber * PAGE_RECORDS + slot
     this.#size++
     this.keyBytes += key.length
     this.page(id).keys[slot] = key

@@ -53,7 +53,7 @@ interface Path {
 }
 
 export class KeyTree {
-  readonly #names: KeyRecordResolver
+  readonly #resolver: KeyRecordResolver
   readonly #keysMax: number
   readonly #leaves: KeyTreeLeaves
   #root: Child
@@ -67,10 +67,10 @@ export class KeyTree {
   #lastId = NO_RECORD_ID
 
   /** `keysMax` >= 2 keys per node. */
-  constructor(names: KeyRecordResolver, keysMax = NODE_KEYS_MAX) {
-    this.#names = names
+  constructor(resolver: KeyRecordResolver, keysMax = NODE_KEYS_MAX) {
+    this.#resolver = resolver
     this.#keysMax = keysMax
-    this.#leaves = new KeyTreeLeaves(names, keysMax)
+    this.#leaves = new KeyTreeLeaves(resolver, keysMax)
     this.#root = this.#lastLeaf = this.#leaves.add()
   }
 
@@ -121,7 +121,7 @@ export class KeyTree {
   *loadSteps(ids: readonly number[]): Steps<void> {
     // Leave some room in each leaf, or the first new keys would split them all.
     const fill = Math.max(1, (this.#keysMax * 7) >> 3)
-    const keyOf = (i: number): Key | undefined => (i < ids.length ? this.#names.keyOf(ids[i]!) : undefined)
+    const keyOf = (i: number): Key | undefined => (i < ids.length ? this.#resolver.keyOf(ids[i]!) : undefined)
     let level: Child[] = []
     /** The first key of each node of `level`. */
     let firsts: Key[] = []
@@ -175,7 +175,10 @@ export class KeyTree {
       const end = leaves.endIn(leaf, hi)
       // Counting a leaf's live keys is costly. Skip that if its next key is live, or the range ends within it.
       const mayBeDead =
-        liveAt !== undefined && pos < end && end === leaves.count(leaf) && !this.#names.isLive(leaves.idAt(leaf, pos))
+        liveAt !== undefined &&
+        pos < end &&
+        end === leaves.count(leaf) &&
+        !this.#resolver.isLive(leaves.idAt(leaf, pos))
       if (mayBeDead) {
         const effort = leaves.isCounted(leaf) ? 1 : end
         if (leaves.isDeadSince(leaf, liveAt)) {

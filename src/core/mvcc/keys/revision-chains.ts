@@ -194,9 +194,9 @@ export class RevisionChains {
 
   /** Allocates an empty block and links it to `older`, the next older block of its chain. */
   #take(size: number, older: number): number {
-    const supply = this.#supplies[size]!
-    const slot = supply.take()
-    const block = supply.pageNumber * PAGE_NUMBERS + slot * blockNumbers(size)
+    const allocator = this.#supplies[size]!
+    const slot = allocator.take()
+    const block = allocator.pageNumber * PAGE_NUMBERS + slot * blockNumbers(size)
     this.#usedNumbers += blockNumbers(size)
     const { numbers } = this.#page(block)
     numbers[place(block) + OLDER] = older

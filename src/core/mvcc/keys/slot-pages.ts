@@ -63,7 +63,7 @@ export class SlotAllocator<Page extends SlotPage> {
   /** Page of the slot that `take` returned last. */
   pageNumber = 0
   readonly #table: PageTable<Page>
-  readonly #shape: SlotPageLayout<Page>
+  readonly #layout: SlotPageLayout<Page>
   readonly #occupancies = new Map<number, Occupancy>()
   /**
    * The page being filled. It is not freed when empty, or taking and freeing one slot would allocate a page each time.
@@ -72,28 +72,28 @@ export class SlotAllocator<Page extends SlotPage> {
   /** Other pages with free slots. */
   readonly #roomy = new Set<Occupancy>()
 
-  constructor(table: PageTable<Page>, shape: SlotPageLayout<Page>) {
+  constructor(table: PageTable<Page>, layout: SlotPageLayout<Page>) {
     this.#table = table
-    this.#shape = shape
+    this.#layout = layout
   }
 
   /** Returns a free slot of the page `pageNumber`. Until the first `giveBack`, slots and pages ascend. */
   take(): number {
     let page = this.#current
-    if (page === undefined || page.used === this.#shape.slotsPerPage) page = this.#current = this.#nextPage()
+    if (page === undefined || page.used === this.#layout.slotsPerPage) page = this.#current = this.#nextPage()
     this.pageNumber = page.number
     page.used++
     const slot = page.firstFree
     if (slot === NO_SLOT) return page.fresh++
-    page.firstFree = this.#table.pages[page.number]!.numbers[slot * this.#shape.numbersPerSlot]!
+    page.firstFree = this.#table.pages[page.number]!.numbers[slot * this.#layout.numbersPerSlot]!
     return slot
   }
 
   giveBack(pageNumber: number, slot: number): void {
     const page = this.#occupancies.get(pageNumber)!
-    this.#table.pages[pageNumber]!.numbers[slot * this.#shape.numbersPerSlot] = page.firstFree
+    this.#table.pages[pageNumber]!.numbers[slot * this.#layout.numbersPerSlot] = page.firstFree
     page.firstFree = slot
-    const wasFull = page.used-- === this.#shape.slotsPerPage
+    const wasFull = page.used-- === this.#layout.slotsPerPage
     if (page === this.#current) return
     if (wasFull) this.#roomy.add(page)
     if (page.used > 0) return
@@ -107,7 +107,7 @@ export class SlotAllocator<Page extends SlotPage> {
       this.#roomy.delete(page)
       return page
     }
-    const page = new Occupancy(this.#table.add(this.#shape.newPage()))
+    const page = new Occupancy(this.#table.add(this.#layout.newPage()))
     this.#occupancies.set(page.number, page)
     return page
   }

@@ -32,7 +32,7 @@ export class ChunkRows {
   /** Limits blocking reads; undefined when reads never wait for a disk. Set when the store opens. */
   blocking: ReadBackOff | undefined
   /** Lends memory for a value of a chunk until the next read. */
-  readonly takeScratch: BufferAllocator = (sizeBytes) => {
+  readonly allocateScratch: BufferAllocator = (sizeBytes) => {
     const bytes = this.#scratch.subarray(0, sizeBytes)
     if (poison !== undefined) this.#nextLoan(bytes)
     return bytes
@@ -113,17 +113,23 @@ export class ChunkRows {
   }
 
   /**
-   * Reads one KeyValue without the rest of its row, into memory from `take`. Returns undefined if the caller must use
-   * the whole row: it is in memory, should enter the cache (`cached`), or the value cannot be read alone now. `take`
-   * may have been called even then.
+   * Reads one KeyValue without the rest of its row, into memory from `allocate`. Returns undefined if the caller must
+   * use the whole row: it is in memory, should enter the cache (`cached`), or the value cannot be read alone now.
+   * `allocate` may have been called even then.
    */
-  tryValue(chunk: Chunk, main: number, sub: number, cached: boolean, take: BufferAllocator): Uint8Array | undefined {
+  tryValue(
+    chunk: Chunk,
+    main: number,
+    sub: number,
+    cached: boolean,
+    allocate: BufferAllocator,
+  ): Uint8Array | undefined {
     if (poison !== undefined) this.#nextLoan(undefined)
     if (chunk.view !== undefined || this.#admits(chunk, cached)) return undefined
     const tables = this.#tables
     const entry = tables.find(chunk, main, sub)
     if (entry < 0) return undefined
-    const kv = take(tables.sizeOf(chunk, entry))
+    const kv = allocate(tables.sizeOf(chunk, entry))
     if (this.blocking?.begin() === false) return undefined
     const isRead = tables.read(chunk, entry, kv)
     this.blocking?.end(kv.length)

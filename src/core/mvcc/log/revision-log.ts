@@ -324,7 +324,7 @@ export class RevisionLog {
     const found = this.#value
     if (!this.isResident(main, sub, found, false)) {
       const chunk = this.chunkOf(main, sub)
-      const kv = this.rows.tryValue(chunk, main, sub, false, this.rows.takeScratch)
+      const kv = this.rows.tryValue(chunk, main, sub, false, this.rows.allocateScratch)
       if (kv !== undefined) return kv
       const view = this.rows.tryPeek(chunk, false)
       if (view === undefined) return undefined

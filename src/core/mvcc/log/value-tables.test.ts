@@ -77,9 +77,9 @@ class Rig {
 
   /** Returns a second log on the same files, which has read no row. */
   async coldLog(cacheBytes: number): Promise<RevisionLog> {
-    const restore = new IndexRebuilder(this.backend, { logger: silentLogger, cacheBytes })
-    await restore.scan()
-    return restore.log
+    const rebuilder = new IndexRebuilder(this.backend, { logger: silentLogger, cacheBytes })
+    await rebuilder.scan()
+    return rebuilder.log
   }
 
   put(name: Key, sizeBytes?: number): void {

@@ -94,15 +94,20 @@ export class PairBatch {
   }
 
   /** Passes each stored KeyValue on once, in any order. The revisions must stay readable. */
-  *readSteps(log: RevisionLog, style: PairReadOptions, onPair: OnPair, placeOf?: PairDestination): Steps<void> {
+  *readSteps(
+    log: RevisionLog,
+    readOptions: PairReadOptions,
+    onPair: OnPair,
+    destination?: PairDestination,
+  ): Steps<void> {
     const { mains, subs } = this
     const found = new FoundValue()
     const missing: number[] = []
     const places: number[] = []
     for (let i = 0; i < mains.length; i++) {
       if (
-        style.list?.find(mains[i]!, subs[i]!, found) === true ||
-        log.isResident(mains[i]!, subs[i]!, found, style.cached)
+        readOptions.list?.find(mains[i]!, subs[i]!, found) === true ||
+        log.isResident(mains[i]!, subs[i]!, found, readOptions.cached)
       ) {
         onPair(i, found.bytes, found.start, found.end)
         this.#work += found.end - found.start
@@ -112,7 +117,8 @@ export class PairBatch {
       }
       if (this.#isStepOver(PAIR_COST)) yield
     }
-    if (missing.length > 0) yield* this.#missingSteps(log, yield* byPlaceSteps(missing, places), style, onPair, placeOf)
+    if (missing.length > 0)
+      yield* this.#missingSteps(log, yield* byPlaceSteps(missing, places), readOptions, onPair, destination)
   }
 
   /**
@@ -122,23 +128,23 @@ export class PairBatch {
   *#missingSteps(
     log: RevisionLog,
     missing: Missing,
-    style: PairReadOptions,
+    readOptions: PairReadOptions,
     onPair: OnPair,
-    placeOf?: PairDestination,
+    destination?: PairDestination,
   ): Steps<void> {
     const { pairs, places } = missing
     const { rows } = log
     let n = 0
     let place: Uint8Array | undefined
     const take = (sizeBytes: number): Uint8Array =>
-      (place = placeOf?.(pairs[n]!, sizeBytes)) ?? rows.takeScratch(sizeBytes)
+      (place = destination?.(pairs[n]!, sizeBytes)) ?? rows.allocateScratch(sizeBytes)
     for (let pausedAt = -1; n < pairs.length;) {
       const i = pairs[n]!
       const isAlone = n + ROW_VALUES_MIN > pairs.length || places[n + ROW_VALUES_MIN - 1] !== places[n]
       const main = this.mains[i]!
       const sub = this.subs[i]!
       const chunk = log.chunkOf(main, sub)
-      const kv = isAlone ? rows.tryValue(chunk, main, sub, style.cached, take) : undefined
+      const kv = isAlone ? rows.tryValue(chunk, main, sub, readOptions.cached, take) : undefined
       if (kv !== undefined) {
         if (kv !== place) onPair(i, kv, 0, kv.length)
         n++
@@ -146,7 +152,7 @@ export class PairBatch {
         if (this.#isStepOver(VALUE_COST + kv.length)) yield
         continue
       }
-      const view = rows.tryPeek(chunk, style.cached)
+      const view = rows.tryPeek(chunk, readOptions.cached)
       // The blocking read was refused because the time slice is over. Retry once after a pause, which is faster than
       // the thread pool.
       if (view === undefined && pausedAt < n && rows.blocking?.isOverrun === true) {
@@ -155,7 +161,7 @@ export class PairBatch {
         continue
       }
       for (const row of view === undefined
-        ? yield* this.#fetchSteps(log, missing, n, style)
+        ? yield* this.#fetchSteps(log, missing, n, readOptions)
         : [log.checked(view, main, sub)]) {
         n = this.#readRow(row, pairs, n, onPair)
         this.rowsRead++
@@ -177,8 +183,13 @@ export class PairBatch {
   }
 
   /** Fetches the next rows from `pairs[from]` on; none when the first one has come into memory meanwhile. */
-  *#fetchSteps(log: RevisionLog, { pairs, places }: Missing, from: number, style: PairReadOptions): Steps<ChunkView[]> {
-    const place = style.isLong || pairs.length > FETCH_ROWS ? log.rows.longFetches.enter() : undefined
+  *#fetchSteps(
+    log: RevisionLog,
+    { pairs, places }: Missing,
+    from: number,
+    readOptions: PairReadOptions,
+  ): Steps<ChunkView[]> {
+    const place = readOptions.isLong || pairs.length > FETCH_ROWS ? log.rows.longFetches.enter() : undefined
     try {
       if (place?.ready !== undefined) yield place.ready
       const rows: ChunkView[] = []
@@ -189,7 +200,9 @@ export class PairBatch {
         const chunk = log.chunkOf(main, sub)
         if (chunk.view !== undefined) break
         bytes += chunk.rowBytes
-        fetches.push(log.rows.fetch(chunk, style.cached, true).then((row) => (rows[pos] = log.checked(row, main, sub))))
+        fetches.push(
+          log.rows.fetch(chunk, readOptions.cached, true).then((row) => (rows[pos] = log.checked(row, main, sub))),
+        )
       }
       const fetched = Promise.all(fetches)
       this.hasFetched = true

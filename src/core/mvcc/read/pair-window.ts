@@ -47,19 +47,19 @@ export class PairWindow {
   writtenBytes = 0
   /** Set once a pair has not fitted. */
   isFull = false
-  readonly #shape: PairWindowOptions
+  readonly #windowOptions: PairWindowOptions
   readonly #keysOnly: boolean
   /** Start and end of each gap for a lease. Whole pairs lie at the offsets of `stored`. */
   readonly #leaseGaps: number[] = []
 
-  constructor(shape: PairWindowOptions, keysOnly: boolean) {
-    this.#shape = shape
+  constructor(windowOptions: PairWindowOptions, keysOnly: boolean) {
+    this.#windowOptions = windowOptions
     this.#keysOnly = keysOnly
   }
 
   /** Returns false if the pair does not fit. */
   add(record: HasKey, state: KeyState): boolean {
-    const { tag, bytesMax, blockBytes, allocate } = this.#shape
+    const { tag, bytesMax, blockBytes, allocate } = this.#windowOptions
     const { blocks, stored, sizeBytes: start } = this
     const keysOnly = this.#keysOnly
     const pairBytes = keysOnly ? keyOnlyBytes(record.key, state) : state.sizeBytes
@@ -89,13 +89,13 @@ export class PairWindow {
    * Fills the gaps. The revisions must stay readable.
    * @throws CorruptStore
    */
-  readSteps(log: RevisionLog, style: PairReadOptions): Steps<void> {
+  readSteps(log: RevisionLog, readOptions: PairReadOptions): Steps<void> {
     const { blocks, stored } = this
-    if (this.#keysOnly) return stored.readSteps(log, style, this.#writeLease.bind(this))
-    const { blockBytes } = this.#shape
+    if (this.#keysOnly) return stored.readSteps(log, readOptions, this.#writeLease.bind(this))
+    const { blockBytes } = this.#windowOptions
     // Look up each block's buffer once. `subarray` would call into V8's runtime for it with every pair.
     const buffers = blocks.map(({ buffer }) => buffer)
-    const placeOf: PairDestination = (i, sizeBytes) => {
+    const destination: PairDestination = (i, sizeBytes) => {
       const start = stored.startOf(i, sizeBytes)
       const n = Math.floor(start / blockBytes)
       const pos = start - n * blockBytes
@@ -104,7 +104,7 @@ export class PairWindow {
         : new Uint8Array(buffers[n]!, blocks[n]!.byteOffset + pos, sizeBytes)
     }
     const onPair: OnPair = (i, bytes, start, end) => this.#write(stored.startOf(i, end - start), bytes, start, end)
-    return stored.readSteps(log, style, onPair, placeOf)
+    return stored.readSteps(log, readOptions, onPair, destination)
   }
 
   #writeLease(i: number, bytes: Uint8Array, start: number, end: number): void {
@@ -117,7 +117,7 @@ export class PairWindow {
 
   /** Copies `bytes[start, end)` to `offset`, across the ends of blocks. */
   #write(offset: number, bytes: Uint8Array, start: number, end: number): void {
-    const { blockBytes } = this.#shape
+    const { blockBytes } = this.#windowOptions
     for (let n = Math.floor(offset / blockBytes), pos = offset - n * blockBytes; start < end; n++, pos = 0) {
       const partBytes = Math.min(end - start, blockBytes - pos)
       this.blocks[n]!.set(partBytes === bytes.length ? bytes : bytes.subarray(start, start + partBytes), pos)

@@ -175,8 +175,8 @@ export class RangeRead {
     const kv = this.isGet ? tryReadKeyValue(this.#log, this.#one!) : undefined
     if (kv !== undefined) return [kv]
     const all = Buffer.allocUnsafe(this.sizeBytes)
-    const shape = { tag: KVS_TAG, bytesMax: Infinity, blockBytes: all.length, allocate: () => all }
-    const { sizeBytes } = yield* this.windowSteps(shape, false)
+    const windowOptions = { tag: KVS_TAG, bytesMax: Infinity, blockBytes: all.length, allocate: () => all }
+    const { sizeBytes } = yield* this.windowSteps(windowOptions, false)
     return etcdserverpb.RangeResponseCodec.decode(all, 0, sizeBytes).kvs
   }
 
@@ -185,17 +185,17 @@ export class RangeRead {
    * fit. For `isLong`, see `PairReadOptions`.
    * @throws CorruptStore
    */
-  *windowSteps(shape: PairWindowOptions, isLong: boolean, gets: readonly RangeRead[] = []): Steps<PairWindow> {
+  *windowSteps(windowOptions: PairWindowOptions, isLong: boolean, gets: readonly RangeRead[] = []): Steps<PairWindow> {
     invariant(this.#done < this.length, 'a pair is left')
     if (this.#done === 0 && this.#readsAhead()) yield* this.#continueListSteps()
-    const window = new PairWindow(shape, this.#query.keysOnly)
+    const window = new PairWindow(windowOptions, this.#query.keysOnly)
     if (this.#one !== undefined) window.add(this.#query, this.#one)
-    else if (this.#query.isInKeyOrder) yield* this.#addWalkedSteps(window, shape.bytesMax)
+    else if (this.#query.isInKeyOrder) yield* this.#addWalkedSteps(window, windowOptions.bytesMax)
     else yield* this.#addRankedSteps(window)
     this.#done += window.length
     for (const get of gets) window.add(get.#query, get.#one!)
     invariant(gets.length === 0 || !window.isFull, 'gets fit into their window')
-    yield* window.readSteps(this.#log, this.#style(isLong))
+    yield* window.readSteps(this.#log, this.#readOptions(isLong))
     this.#rowsRead += window.stored.rowsRead
     if (this.#done === this.length && this.#readsAhead()) this.#notePage()
     return window
@@ -252,7 +252,7 @@ export class RangeRead {
    * again; a larger one would only evict its own rows. A paginated list is judged by all its pages and may take only
    * half of the cache, because its rows also contain overwritten revisions.
    */
-  #style(isLong: boolean): PairReadOptions {
+  #readOptions(isLong: boolean): PairReadOptions {
     const { rowBytes, rows } = this.#log
     const list = this.#list
     const isSpread = this.#query.keysOnly || this.sizeBytes < this.length * SMALL_PAIR_BYTES
@@ -274,7 +274,7 @@ export class RangeRead {
   *#storedSteps(ids: Uint32Array, onPair: OnPair): Steps<void> {
     const record = new KeyRecord(this.#index.records)
     const state = new KeyState()
-    const style = this.#style(this.#matches > RECORDS_PER_WALK_STEP)
+    const readOptions = this.#readOptions(this.#matches > RECORDS_PER_WALK_STEP)
     for (let from = 0; from < ids.length; from += SORTED_BATCH) {
       const batch = new PairBatch()
       for (const id of ids.subarray(from, from + SORTED_BATCH)) {
@@ -282,7 +282,7 @@ export class RangeRead {
         batch.add(state.mod, state.sub, state.sizeBytes)
         if (batch.length % RECORDS_PER_WALK_STEP === 0) yield
       }
-      yield* batch.readSteps(this.#log, style, (i, bytes, start, end) => onPair(from + i, bytes, start, end))
+      yield* batch.readSteps(this.#log, readOptions, (i, bytes, start, end) => onPair(from + i, bytes, start, end))
     }
   }
 

@@ -76,10 +76,10 @@ export class WatchOutputBacklog {
   }
 
   /** Reports whether there is memory for an event of this size. If not, the stream's `onTurn` is called later. */
-  claim(stream: WatchMemoryWaiter, sizeBytes: number): boolean {
+  claim(waiter: WatchMemoryWaiter, sizeBytes: number): boolean {
     if (sizeBytes <= THROTTLED_RESPONSE_BYTES || !this.isFull) return true
-    if (this.#roomBytes() > 0 && (this.#called.delete(stream) || this.#waiting.size === 0)) return true
-    this.#waiting.set(stream, sizeBytes)
+    if (this.#roomBytes() > 0 && (this.#called.delete(waiter) || this.#waiting.size === 0)) return true
+    this.#waiting.set(waiter, sizeBytes)
     return false
   }
 
@@ -87,18 +87,18 @@ export class WatchOutputBacklog {
   callWaiting(): void {
     if (this.#waiting.size === 0) return
     let roomBytes = this.#roomBytes()
-    for (const [stream, sizeBytes] of this.#waiting) {
+    for (const [waiter, sizeBytes] of this.#waiting) {
       if (roomBytes <= 0) return
-      if (!stream.isSynced) roomBytes -= sizeBytes
-      this.#waiting.delete(stream)
-      this.#called.add(stream)
-      stream.onTurn()
+      if (!waiter.isSynced) roomBytes -= sizeBytes
+      this.#waiting.delete(waiter)
+      this.#called.add(waiter)
+      waiter.onTurn()
     }
   }
 
-  forget(stream: WatchMemoryWaiter): void {
-    this.#waiting.delete(stream)
-    this.#called.delete(stream)
+  forget(waiter: WatchMemoryWaiter): void {
+    this.#waiting.delete(waiter)
+    this.#called.delete(waiter)
   }
 
   #roomBytes(): number {

@@ -99,13 +99,13 @@ export class LargeEvents {
 
   add(sub: number, event: Uint8Array): void {
     const sizeBytes = eventSize(event)
-    let part = this.parts.at(-1)
-    if (part === undefined || FRAGMENT_FLAG_BYTES + part.sizeBytes + sizeBytes >= this.#partBytes) {
+    let fragment = this.parts.at(-1)
+    if (fragment === undefined || FRAGMENT_FLAG_BYTES + fragment.sizeBytes + sizeBytes >= this.#partBytes) {
       this.end()
-      this.parts.push((part = new LargeRevisionFragment(sub)))
+      this.parts.push((fragment = new LargeRevisionFragment(sub)))
     }
-    part.count++
-    part.sizeBytes += sizeBytes
+    fragment.count++
+    fragment.sizeBytes += sizeBytes
     if (!this.isKept) return
     const { backlog, history } = this.host
     // Keep the events in memory only up to half of the backlog's limit, to leave room for other responses.
@@ -143,7 +143,7 @@ export class LargeEvents {
     this.host.backlog.bytes -= this.#keptBytes
     this.#keptBytes = this.#looseBytes = 0
     this.#loose = []
-    for (const part of this.parts) part.blocks = []
+    for (const fragment of this.parts) fragment.blocks = []
   }
 }
 
@@ -155,13 +155,13 @@ export function largeResponse(
   header: etcdserverpb.ResponseHeader,
   watcher: Watcher,
   events: LargeEvents,
-  part: LargeRevisionFragment,
+  fragment: LargeRevisionFragment,
 ): LargeWatchResponse {
   const fields = new etcdserverpb.WatchResponse()
   fields.header = header
   fields.watchId = watcher.id
-  fields.fragment = part !== events.parts.at(-1)
-  const source = new PartReader(watcher, events, part).source(etcdserverpb.WatchResponseCodec.encode(fields))
+  fields.fragment = fragment !== events.parts.at(-1)
+  const source = new PartReader(watcher, events, fragment).source(etcdserverpb.WatchResponseCodec.encode(fields))
   return Object.assign(new LargeWatchResponse(source), fields)
 }
 
@@ -169,24 +169,24 @@ export function largeResponse(
 class PartReader {
   readonly #watcher: Watcher
   readonly #events: LargeEvents
-  readonly #part: LargeRevisionFragment
+  readonly #fragment: LargeRevisionFragment
   #leftBytes = 0
   /** Sub revision at which the next block begins. */
   #sub: number
   #scan: HistoryScan<WatchEventFilter> | undefined
   #closed = false
 
-  constructor(watcher: Watcher, events: LargeEvents, part: LargeRevisionFragment) {
+  constructor(watcher: Watcher, events: LargeEvents, fragment: LargeRevisionFragment) {
     this.#watcher = watcher
     this.#events = events
-    this.#part = part
-    this.#sub = part.sub
+    this.#fragment = fragment
+    this.#sub = fragment.sub
   }
 
   /** Returns the source from which the transport pulls the response. `head` encodes the fields before the events. */
   source(head: Uint8Array): MessageSource {
     const { stream } = this.#watcher
-    this.#leftBytes = head.length + this.#part.sizeBytes
+    this.#leftBytes = head.length + this.#fragment.sizeBytes
     this.#events.retain()
     stream.largeCount++
     stream.unpulledBytes += this.#leftBytes
@@ -201,7 +201,7 @@ class PartReader {
 
   *#blocks(head: Uint8Array): BlockGenerator {
     yield this.#counted(head)
-    for (const block of this.#part.blocks) yield this.#counted(block)
+    for (const block of this.#fragment.blocks) yield this.#counted(block)
     const wakeup = new Wakeup()
     while (this.#leftBytes > 0) {
       const results: (Uint8Array[] | Status)[] = []
@@ -234,7 +234,7 @@ class PartReader {
     const hasEnough = (): boolean => this.#closed || sizeBytes >= Math.min(this.#leftBytes, BLOCK_BYTES)
     yield* (this.#scan ??= this.#open()).run({
       copiesEvents: true,
-      sliceChanges: readsAhead ? Infinity : Math.ceil((BLOCK_BYTES * this.#part.count) / this.#part.sizeBytes),
+      sliceChanges: readsAhead ? Infinity : Math.ceil((BLOCK_BYTES * this.#fragment.count) / this.#fragment.sizeBytes),
       hasEnough,
       isOvertaken: () => this.#events.isOvertaken,
       take: ({ prevKv }, event, { sub }) => {

@@ -136,8 +136,9 @@ export class LargeRevisions {
       const mayFollow = stream.largeCount > 0 && stream.largeCount < QUEUED_RESPONSES_MAX
       if (header !== undefined && (parts.length === 0 || !stream.full || mayFollow)) {
         watcher.nextRevision++
-        for (const part of parts) {
-          if (!stream.closed) stream.sendLarge(watcher, largeResponse(header, watcher, events, part), part.count)
+        for (const fragment of parts) {
+          if (!stream.closed)
+            stream.sendLarge(watcher, largeResponse(header, watcher, events, fragment), fragment.count)
         }
       }
       // Sending may have closed the watcher.

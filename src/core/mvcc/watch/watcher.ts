@@ -137,9 +137,9 @@ export class Watcher {
 /** The fields that decide which events are wanted, by one watcher or by a group of equal ones. */
 export type WatchEventFilter = Pick<Watcher, 'range' | 'prevKv' | 'noPut' | 'noDelete' | 'nextRevision'>
 
-/** Reports whether a change within the range of `receiver` is an event for it. */
-export const wantsChange = (receiver: WatchEventFilter, { main, kind }: Change): boolean =>
-  main >= receiver.nextRevision && !(kind === 'put' ? receiver.noPut : receiver.noDelete)
+/** Reports whether a change within the range of `filter` is an event for it. */
+export const wantsChange = (filter: WatchEventFilter, { main, kind }: Change): boolean =>
+  main >= filter.nextRevision && !(kind === 'put' ? filter.noPut : filter.noDelete)
 
 /**
  * Watchers by key and range: finding those of a key costs a map lookup, and O(log ranges) per range that contains it.

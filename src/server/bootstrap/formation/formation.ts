@@ -41,11 +41,11 @@ const WATCH_MS = 2_000
 const LATE_MS = 5_000
 
 export interface FormationParts {
-  readonly fetch: PeerHttpGet
+  readonly httpGet: PeerHttpGet
   readonly eventHistory: EventHistory
   readonly known: KnownCluster
   /** Archive that a new cluster is restored from; undefined for an empty cluster. */
-  readonly firstState: InitialRestore | undefined
+  readonly initialRestore: InitialRestore | undefined
   /**
    * Called for each round of probes, to report that the start is waiting for other members, which may take any time.
    */
@@ -121,7 +121,7 @@ export class ClusterFormation {
   }
 
   async #find(join: (existing: ExistingCluster) => Promise<boolean>): Promise<void> {
-    const { eventHistory, firstState, onWaiting } = this.#parts
+    const { eventHistory, initialRestore, onWaiting } = this.#parts
     for (;;) {
       this.#env.signal?.throwIfAborted()
       onWaiting()
@@ -129,7 +129,7 @@ export class ClusterFormation {
       if (decision.kind !== 'read') eventHistory.waits(TASK, decision.kind === 'wait' ? decision.why : undefined)
       switch (decision.kind) {
         case 'read':
-          await firstState?.read(TASK)
+          await initialRestore?.read(TASK)
           break
         case 'agree':
           this.#stage = { kind: 'agreed', bootstrap: decision.bootstrap }
@@ -256,11 +256,11 @@ export class ClusterFormation {
     slots: ReadonlySet<PeerUrlsKey>,
     names: PeerListing['names'],
   ): Promise<Map<PeerUrlsKey, ProbeResult>> {
-    const { fetch, eventHistory } = this.#parts
+    const { httpGet, eventHistory } = this.#parts
     const { clock, signal } = this.#env
     const late = new Set(slots)
     const responses = [...slots].map(async (slot) => {
-      const seen = await probePeer(slot, fetch, names?.get(slot))
+      const seen = await probePeer(slot, httpGet, names?.get(slot))
       late.delete(slot)
       return [slot, seen] as const
     })
@@ -275,7 +275,7 @@ export class ClusterFormation {
   /** Updates the plan that probes see. A changed plan gets a new nonce, so that a nonce always stands for one plan. */
   async #plan({ own, initialMembers, expected }: PeerListing): Promise<void> {
     this.#urls = own
-    const from = (await this.#parts.firstState?.describe()) ?? ''
+    const from = (await this.#parts.initialRestore?.describe()) ?? ''
     const plan: BootstrapPlan = { token: this.#parts.known.token, initialMembers, expected, from }
     const before = this.#stage?.kind === 'empty' ? this.#stage : undefined
     const isSame = JSON.stringify(before?.plan) === JSON.stringify(plan)
@@ -301,9 +301,9 @@ export class ClusterFormation {
     { clusterId, slots }: FormationDecision & { kind: 'join' },
     join: (existing: ExistingCluster) => Promise<boolean>,
   ): Promise<boolean> {
-    const { eventHistory, fetch, known } = this.#parts
+    const { eventHistory, httpGet, known } = this.#parts
     const urls = slots.flatMap((slot) => slot.split(','))
-    const existing = await fetchClusterWithId(clusterId, urls, CLUSTER_LIMIT_MS, fetch)
+    const existing = await fetchClusterWithId(clusterId, urls, CLUSTER_LIMIT_MS, httpGet)
     if (existing === undefined) {
       eventHistory.waits(TASK, `the members of cluster ${clusterId} do not return their member list`)
       return false

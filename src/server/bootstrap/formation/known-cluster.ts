@@ -44,7 +44,7 @@ type RunningMember = Pick<Member, 'id'> & {
 export class KnownCluster implements LocalClusterRecords {
   readonly #config: ServerConfig
   readonly #env: KnownClusterEnvironment
-  readonly #fetch: PeerHttpGet
+  readonly #httpGet: PeerHttpGet
   /** False for an in-memory member, which neither reads nor writes `cluster.json`. */
   readonly #isOnDisk: boolean
   /** A cluster that this member has seen. While it is set, the member does not bootstrap a new one. */
@@ -62,10 +62,10 @@ export class KnownCluster implements LocalClusterRecords {
   #timer: Timer | undefined
   #isClosed = false
 
-  constructor(config: ServerConfig, env: KnownClusterEnvironment, fetch: PeerHttpGet, isOnDisk = true) {
+  constructor(config: ServerConfig, env: KnownClusterEnvironment, httpGet: PeerHttpGet, isOnDisk = true) {
     this.#config = config
     this.#env = env
-    this.#fetch = fetch
+    this.#httpGet = httpGet
     this.#isOnDisk = isOnDisk
   }
 
@@ -224,7 +224,7 @@ export class KnownCluster implements LocalClusterRecords {
   /** Fetches, merges and returns a peer's record. Undefined if it serves none, 'silent' on failure. Never rejects. */
   async #learn(urls: readonly string[]): Promise<ClusterRecord | undefined | 'silent'> {
     for (const url of urls) {
-      const record = await fetchClusterRecord(url, this.#fetch).catch(() => 'silent' as const)
+      const record = await fetchClusterRecord(url, this.#httpGet).catch(() => 'silent' as const)
       if (record === undefined) return undefined
       // Another cluster may have taken over the address.
       if (record === 'silent' || record.clusterId !== this.#own?.clusterId) continue

@@ -15,11 +15,11 @@ const PROBE_TIMEOUT_MS = 2_000
 const ABSENT: ReadonlySet<unknown> = new Set(['ECONNREFUSED', 'ENOTFOUND'])
 
 /** Probes each URL of a peer until one responds. `listedName` is its name in --initial-cluster. Never rejects. */
-export async function probePeer(slot: PeerUrlsKey, fetch: PeerHttpGet, listedName?: string): Promise<ProbeResult> {
+export async function probePeer(slot: PeerUrlsKey, httpGet: PeerHttpGet, listedName?: string): Promise<ProbeResult> {
   let seen: ProbeResult = { absent: 'it has no address' }
   for (const url of slot.split(',')) {
     try {
-      const response = await probeUrl(url, slot, fetch)
+      const response = await probeUrl(url, slot, httpGet)
       const { name, stage } = response
       // Another cluster may have taken over the address. If the peer reports no token, only its name can reveal that.
       if (stage.kind !== 'led' || stage.token !== undefined || name === '' || name === (listedName ?? name))
@@ -38,14 +38,14 @@ export async function probePeer(slot: PeerUrlsKey, fetch: PeerHttpGet, listedNam
 }
 
 /** @throws Error if the member does not respond, or is still starting */
-async function probeUrl(url: string, slot: PeerUrlsKey, fetch: PeerHttpGet): Promise<ProbeResponse> {
-  const { status, body } = await fetch(url, PROBE_PATH, PROBE_TIMEOUT_MS)
+async function probeUrl(url: string, slot: PeerUrlsKey, httpGet: PeerHttpGet): Promise<ProbeResponse> {
+  const { status, body } = await httpGet(url, PROBE_PATH, PROBE_TIMEOUT_MS)
   if (status === 404) {
     // The peer runs etcd or an earlier release, or has the state `new` or `existing`. Such a member responds only once
     // it belongs to a cluster, so ask for its member list.
     const [cluster, token] = await Promise.all([
-      fetchCluster([url], PROBE_TIMEOUT_MS, fetch, undefined),
-      fetchClusterRecord(url, fetch),
+      fetchCluster([url], PROBE_TIMEOUT_MS, httpGet, undefined),
+      fetchClusterRecord(url, httpGet),
     ])
     const clusterId = hexId(cluster.clusterId)
     if (token !== undefined && token.clusterId !== clusterId) throw new Error('the member there has just changed')
@@ -64,8 +64,8 @@ async function probeUrl(url: string, slot: PeerUrlsKey, fetch: PeerHttpGet): Pro
  * Returns a member's record of its cluster; undefined for an etcd member or a release that serves none.
  * @throws Error if the member does not respond, or has no cluster yet
  */
-export async function fetchClusterRecord(url: string, fetch: PeerHttpGet): Promise<ClusterRecord | undefined> {
-  const { status, body } = await fetch(url, CLUSTER_PATH, PROBE_TIMEOUT_MS)
+export async function fetchClusterRecord(url: string, httpGet: PeerHttpGet): Promise<ClusterRecord | undefined> {
+  const { status, body } = await httpGet(url, CLUSTER_PATH, PROBE_TIMEOUT_MS)
   if (status === 404) return undefined
   const record = status === 200 ? decodeClusterRecord(body) : undefined
   if (record === undefined) throw new Error(status === 200 ? 'invalid response' : body.trim())

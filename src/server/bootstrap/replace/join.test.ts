@@ -67,7 +67,7 @@ const setup = (outcomes: Record<string, Answer[]>, members: readonly MemberRecor
     )
     return response as never
   }
-  const fetch: PeerHttpGet = async () => ({
+  const httpGet: PeerHttpGet = async () => ({
     status: 200,
     headers: { 'x-etcd-cluster-id': '9' },
     body: `[${members.map((member) => encodeMemberJson(member)).join()}]`,
@@ -77,7 +77,7 @@ const setup = (outcomes: Record<string, Answer[]>, members: readonly MemberRecor
     fs: undefined as never,
     clock: new HandClock({ turns: 'process', isQuick: true }),
     random: { uint64: () => ++random },
-    fetch,
+    httpGet,
     ask,
     eventHistory: { did: () => undefined, waits: (_task, why) => void (why !== waits.at(-1) && waits.push(why)) },
     write: async (record) => void records.push(record),

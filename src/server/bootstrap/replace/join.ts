@@ -65,7 +65,7 @@ export async function joinCluster(
     // Members may have come, gone or moved meanwhile.
     const known = others.flatMap((peer) => peer.urls)
     const urls = otherPeerUrls(known, config)
-    const now = await fetchClusterWithId(hexId(record.clusterId), urls, MEMBER_LIST_TIMEOUT_MS, parts.fetch)
+    const now = await fetchClusterWithId(hexId(record.clusterId), urls, MEMBER_LIST_TIMEOUT_MS, parts.httpGet)
     if (now !== undefined) others = othersIn(now, config)
   }
 }

@@ -80,7 +80,7 @@ t.test('a member asks whether it was removed until a member responds in time', a
     const config = { advertisePeerUrls: [], initialCluster: new Map() }
     return isRemoved(place, config, {
       clock: clockOf() as Clock,
-      fetch: async () => {
+      httpGet: async () => {
         const failure = next(pages)
         if (failure !== undefined) throw failure
         return { status: 200, headers: { 'x-etcd-cluster-id': '9' }, body: `[${members.join()}]` }
@@ -119,8 +119,8 @@ t.test('another cluster at the address of a member neither reports nor hides a r
     clock: clockOf() as Clock,
     ask: () => Promise.reject(denied('the member has been permanently removed from the cluster')),
   }
-  t.equal(await isRemoved(own, config, { ...parts, fetch: fetchOf(MEMBERS.slice(0, 2)) }), true)
-  t.equal(await isRemoved(own, config, { ...parts, fetch: fetchOf(undefined) }), false)
+  t.equal(await isRemoved(own, config, { ...parts, httpGet: fetchOf(MEMBERS.slice(0, 2)) }), true)
+  t.equal(await isRemoved(own, config, { ...parts, httpGet: fetchOf(undefined) }), false)
 })
 
 t.test('reads records as they were written and rejects everything else', async (t) => {

@@ -49,7 +49,7 @@ export type AskPeer = <Req, Res>(
 export interface ReplaceParts {
   readonly fs: FileSystem
   readonly clock: Clock
-  readonly fetch: PeerHttpGet
+  readonly httpGet: PeerHttpGet
   readonly ask: AskPeer
   readonly signal?: AbortSignal | undefined
 }
@@ -67,7 +67,7 @@ export class NotReplaced extends Error {
 export async function planReplacement(
   reason: RebuildReason,
   config: ServerConfig,
-  { fs, clock, fetch }: Omit<ReplaceParts, 'ask'>,
+  { fs, clock, httpGet }: Omit<ReplaceParts, 'ask'>,
 ): Promise<ReplacementRecord> {
   const { identity, peerUrls } = await salvageLogIdentity(fs, config.walDir, config.snapDir)
   const own = urlTexts(config.advertisePeerUrls)
@@ -76,8 +76,8 @@ export async function planReplacement(
   // `cluster.json`.
   const id = identity === undefined ? await recordedClusterId(fs, config.memberDir) : hexId(identity.clusterId)
   const cluster = await (id === undefined
-    ? fetchCluster(urls, MEMBER_LIST_TIMEOUT_MS, fetch, undefined).catch(() => undefined)
-    : fetchClusterWithId(id, urls, MEMBER_LIST_TIMEOUT_MS, fetch))
+    ? fetchCluster(urls, MEMBER_LIST_TIMEOUT_MS, httpGet, undefined).catch(() => undefined)
+    : fetchClusterWithId(id, urls, MEMBER_LIST_TIMEOUT_MS, httpGet))
   if (cluster === undefined) throw new NotReplaced('no other member answers')
   const { clusterId, members } = cluster
   const old = members.find(({ id, peerUrls }) =>
@@ -130,7 +130,7 @@ export async function ownMembership(
 export async function isRemoved(
   own: OwnMembership,
   config: Pick<ServerConfig, 'advertisePeerUrls' | 'initialCluster'>,
-  parts: Pick<ReplaceParts, 'clock' | 'fetch' | 'ask' | 'signal'>,
+  parts: Pick<ReplaceParts, 'clock' | 'httpGet' | 'ask' | 'signal'>,
 ): Promise<boolean> {
   const { clock, signal } = parts
   const deadlineMs = clock.monotonicMs() + REMOVED_LIMIT_MS
@@ -145,16 +145,16 @@ export async function isRemoved(
 async function askIfRemoved(
   { id, clusterId, urls }: OwnMembership,
   config: Pick<ServerConfig, 'advertisePeerUrls' | 'initialCluster'>,
-  { fetch, ask }: Pick<ReplaceParts, 'fetch' | 'ask'>,
+  { httpGet, ask }: Pick<ReplaceParts, 'httpGet' | 'ask'>,
 ): Promise<boolean | undefined> {
   let isSlow = false
-  const fetchOrNote: PeerHttpGet = (...request) =>
-    fetch(...request).catch((error: unknown) => {
+  const httpGetOrNote: PeerHttpGet = (...request) =>
+    httpGet(...request).catch((error: unknown) => {
       isSlow ||= errorCode(error) === undefined
       throw error
     })
   const others = otherPeerUrls(urls, config)
-  const cluster = await fetchClusterWithId(hexId(clusterId), others, MEMBER_LIST_TIMEOUT_MS, fetchOrNote)
+  const cluster = await fetchClusterWithId(hexId(clusterId), others, MEMBER_LIST_TIMEOUT_MS, httpGetOrNote)
   if (cluster === undefined) return isSlow ? undefined : false
   const asked = cluster.members.filter((peer) => peer.id !== id)
   const verdicts = await Promise.all(
@@ -181,20 +181,20 @@ export async function checkDataLoss(
   { id, clusterId, urls }: OwnMembership,
   log: WalInspection | undefined,
   config: ServerConfig,
-  { fs, fetch }: Pick<ReplaceParts, 'fs' | 'fetch'>,
+  { fs, httpGet }: Pick<ReplaceParts, 'fs' | 'httpGet'>,
 ): Promise<Error | undefined> {
   if (log === undefined || config.flags['quorate-accept-loss'].includes(hexId(id))) return undefined
   const others = otherPeerUrls(urls, config)
   const [ofCluster, ofMember] = [hexId(clusterId), hexId(id)]
   const lists = await Promise.all(
-    others.map((url) => fetchClusterWithId(ofCluster, [url], MEMBER_LIST_TIMEOUT_MS, fetch)),
+    others.map((url) => fetchClusterWithId(ofCluster, [url], MEMBER_LIST_TIMEOUT_MS, httpGet)),
   )
   // Use only the lists that lack this member. After --force-new-cluster on one peer, others may still have the old
   // list.
   const removers = lists.flatMap((list) => (list?.members.every((member) => member.id !== id) ? [list.members] : []))
   const members = removers.sort((a, b) => a.length - b.length)[0] ?? []
   const asked = otherPeerUrls([...others, ...members.flatMap(({ peerUrls }) => peerUrls)], config)
-  const records = await Promise.all(asked.map((url) => fetchClusterRecord(url, fetch).catch(() => undefined)))
+  const records = await Promise.all(asked.map((url) => fetchClusterRecord(url, httpGet).catch(() => undefined)))
   const reports = records.flatMap((record): SurvivingLogExtent[] => {
     if (record?.clusterId !== ofCluster) return []
     const kept = record.kept?.get(ofMember) ?? (record.removals.get(ofMember) === true ? 'all' : undefined)
@@ -224,10 +224,10 @@ export function otherPeerUrls(
 /** Tells whether the other members report that the old member was removed. Returns false if none responds. */
 export async function isReplaced(
   { oldId, clusterId, others }: ReplacementRecord,
-  fetch: PeerHttpGet,
+  httpGet: PeerHttpGet,
 ): Promise<boolean> {
   const urls = others.flatMap((peer) => peer.urls)
-  const cluster = await fetchClusterWithId(hexId(clusterId), urls, MEMBER_LIST_TIMEOUT_MS, fetch)
+  const cluster = await fetchClusterWithId(hexId(clusterId), urls, MEMBER_LIST_TIMEOUT_MS, httpGet)
   return cluster !== undefined && cluster.members.every(({ id }) => id !== oldId)
 }
 

@@ -48,12 +48,12 @@ export class SelfReplacement {
   constructor(
     config: ServerConfig,
     env: ReplacementEnvironment,
-    { fetch, ask, eventHistory }: Pick<JoinParts, 'fetch' | 'ask' | 'eventHistory'>,
+    { httpGet, ask, eventHistory }: Pick<JoinParts, 'httpGet' | 'ask' | 'eventHistory'>,
   ) {
     this.#config = config
     this.#env = env
     const { fs, clock, random, signal } = env
-    this.#parts = { fs, clock, random, signal, fetch, ask, eventHistory, write: (record) => this.#write(record) }
+    this.#parts = { fs, clock, random, signal, httpGet, ask, eventHistory, write: (record) => this.#write(record) }
   }
 
   /**
@@ -100,7 +100,7 @@ export class SelfReplacement {
   /** Continues a replacement that an earlier process has planned. */
   async resume(record: ReplacementRecord, log: WalInspection | undefined): Promise<StepResults['replacement'] | Error> {
     const { fs, signal } = this.#env
-    if (await untilAborted(signal, isReplaced(record, this.#parts.fetch))) {
+    if (await untilAborted(signal, isReplaced(record, this.#parts.httpGet))) {
       // The old ID is gone, but --force-new-cluster on a peer may have removed it. That cluster can lack some of our
       // data.
       const own = { id: record.oldId, clusterId: record.clusterId, urls: record.others.flatMap(({ urls }) => urls) }

@@ -39,16 +39,16 @@ type Peers = ReadonlyMap<string, string>
 export class ClusterEnvFiles {
   readonly #path: string
   readonly #changes: PendingFileChanges
-  readonly #report: CertCommandOutput
+  readonly #output: CertCommandOutput
   /** Settings of the members that the directory had before this run. */
   readonly #known = new Map<string, MemberEnvFile>()
   readonly #moved: string[] = []
 
-  constructor(path: string, holders: readonly CertOwner[], changes: PendingFileChanges, report: CertCommandOutput) {
+  constructor(path: string, owners: readonly CertOwner[], changes: PendingFileChanges, output: CertCommandOutput) {
     this.#path = path
     this.#changes = changes
-    this.#report = report
-    for (const { name } of holders.filter(({ kind }) => kind === 'member')) {
+    this.#output = output
+    for (const { name } of owners.filter(({ kind }) => kind === 'member')) {
       const settings = readSettings(join(path, name, SETTINGS_FILE))
       if (settings !== undefined) this.#known.set(name, settings)
     }
@@ -69,7 +69,7 @@ export class ClusterEnvFiles {
     for (const [variable, value] of Object.entries(urlVariables(hosts))) {
       const now = settings.get(variable)
       if (unedited.some((variables) => variables[variable] === now)) settings.set(variable, value)
-      else if (now !== value) this.#report.warn(`${settings.path} keeps its edited ETCD_${variable}. Check it`)
+      else if (now !== value) this.#output.warn(`${settings.path} keeps its edited ETCD_${variable}. Check it`)
     }
   }
 
@@ -129,7 +129,7 @@ export class ClusterEnvFiles {
       // Skip etcd's states `new` and `existing`. There the list must match the cluster at the member's first start.
       if (!['auto', 'join'].includes(settings.get(STATE) ?? '')) continue
       if (settings.get(LIST) === undefined) {
-        this.#report.warn(`${settings.path} keeps its edited ETCD_${LIST}. Check that it names all members`)
+        this.#output.warn(`${settings.path} keeps its edited ETCD_${LIST}. Check that it names all members`)
         continue
       }
       const isListed = ([name]: [string, string]): boolean =>
@@ -141,7 +141,7 @@ export class ClusterEnvFiles {
       if (gone.length > 0) settings.set(STATE, 'join')
     }
     if (gone.length === 0) return
-    this.#report.line(
+    this.#output.line(
       `Without ${gone.join(', ')}, the members only join the running cluster. ` +
         `If it has never started, set ETCD_${STATE}=auto in ${join(this.#path, '*', SETTINGS_FILE)}`,
     )
@@ -167,10 +167,10 @@ export class ClusterEnvFiles {
     }
     const recorded = readSettings(join(this.#path, TOKEN_FILE))
     const token = recorded?.mustGet(TOKEN) ?? `cluster-${randomBytes(8).toString('hex')}`
-    this.#report.line(`${recorded === undefined ? 'Created' : 'Kept'} the cluster token ${token}`)
+    this.#output.line(`${recorded === undefined ? 'Created' : 'Kept'} the cluster token ${token}`)
     if (recorded === undefined && !isNewCa) {
       const files = join(this.#path, '*', SETTINGS_FILE)
-      this.#report.warn(`the cluster token is new. If the cluster runs already, put its ETCD_${TOKEN} into ${files}`)
+      this.#output.warn(`the cluster token is new. If the cluster runs already, put its ETCD_${TOKEN} into ${files}`)
     }
     return token
   }
@@ -205,7 +205,7 @@ export class ClusterEnvFiles {
     const isServed = (host: string): boolean => urls.includes(`//${joinHostPort(host, 0).slice(0, -1)}`)
     const unserved = isServed('0.0.0.0') || isServed('::') ? [] : hosts.filter((host) => isIp(host) && !isServed(host))
     if (unserved.length === 0) return
-    this.#report.warn(
+    this.#output.warn(
       `${settings.path} lacks ${unserved.join(', ')} in ETCD_LISTEN_CLIENT_URLS. Add what the machine has`,
     )
   }

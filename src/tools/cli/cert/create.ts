@@ -30,7 +30,7 @@ interface Run {
   readonly path: string
   readonly authority: Authority
   readonly changes: PendingFileChanges
-  readonly report: CertCommandOutput
+  readonly output: CertCommandOutput
 }
 
 export const create: Subcommand = {
@@ -60,56 +60,56 @@ correct a host, name the member again with all its hosts. Keys and the cluster t
     if (members.length + users.length + nameless.length === 0)
       throw badArguments('cert create needs a member, such as m1=10.0.0.1, or --client')
     const directory = readPkiDirectory(path)
-    const holders = directory?.holders ?? []
+    const owners = directory?.owners ?? []
     const clients = [
-      ...(users.length + holders.length === 0 ? ['root'] : users).map((name) => ({ name, isUser: true })),
+      ...(users.length + owners.length === 0 ? ['root'] : users).map((name) => ({ name, isUser: true })),
       ...nameless.map((name) => ({ name, isUser: false })),
     ]
-    refuseTwins(members, clients, holders)
+    refuseTwins(members, clients, owners)
     const authority =
       directory === undefined
         ? await Authority.create(join(path, CA), nowMs, days)
         : new Authority(directory.signer, nowMs, days)
-    const [changes, report] = [new PendingFileChanges(), new CertCommandOutput(nowMs)]
-    const run = { path, authority, changes, report }
+    const [changes, output] = [new PendingFileChanges(), new CertCommandOutput(nowMs)]
+    const run = { path, authority, changes, output }
     if (directory === undefined) {
       changes.directory(path, 0o700)
       changes.pair('create', authority.ca)
-      report.pair(`Created the CA in ${authority.ca.stem}.crt`, authority.ca)
+      output.pair(`Created the CA in ${authority.ca.stem}.crt`, authority.ca)
     }
 
-    const holderOf = (name: string): CertOwner | undefined => holders.find((holder) => holder.name === name)
-    const cluster = new ClusterEnvFiles(path, holders, changes, report)
+    const holderOf = (name: string): CertOwner | undefined => owners.find((owner) => owner.name === name)
+    const cluster = new ClusterEnvFiles(path, owners, changes, output)
     const stale = new Set<string>()
     for (const [i, member] of members.entries()) {
-      const holder = holderOf(member.name)
-      if (holder !== undefined && (await maybeChangeHosts(run, cluster, member, holder, args[i]!.includes('='))))
+      const owner = holderOf(member.name)
+      if (owner !== undefined && (await maybeChangeHosts(run, cluster, member, owner, args[i]!.includes('='))))
         stale.add(member.name)
     }
     const added = members.filter(({ name }) => holderOf(name) === undefined)
-    const hasMembers = holders.some(({ kind }) => kind === 'member')
+    const hasMembers = owners.some(({ kind }) => kind === 'member')
     const hasSettings = hasMembers ? cluster.hasSettings : !flags.isOn('no-settings')
     // Write the settings before the keys, so that an interrupted run is not mistaken for one with --no-settings.
     const resettled = hasSettings ? cluster.settle(added, directory === undefined, members.length > 0) : []
-    const trusted = memberCaBundle({ path, holders, report }, directory?.ca ?? authority.ca, directory?.next)
+    const trusted = memberCaBundle({ path, owners, output }, directory?.ca ?? authority.ca, directory?.next)
     for (const member of added) await addMember(run, member, trusted, hasSettings)
     for (const client of clients) await maybeAddClient(run, client, holderOf(client.name))
     await changes.write()
 
     const copied = [...new Set([...stale, ...resettled])].sort()
-    if (copied.length > 0) report.line(`Copy the files of ${copied.join(', ')} to their machines again`)
+    if (copied.length > 0) output.line(`Copy the files of ${copied.join(', ')} to their machines again`)
     if (resettled.length > 0) {
-      report.line(
+      output.line(
         'The settings have changed. Restart a member only if it has another address, or still waits for the others',
       )
     }
-    report.warn(...authority.warnings)
+    output.warn(...authority.warnings)
     if (added.length > 0 && hasMembers && !hasSettings) {
-      report.warn(
+      output.warn(
         `the other members have no ${SETTINGS_FILE}, so the new ones get none. Add their names to --peer-cert-allowed-cn`,
       )
     }
-    report.print()
+    output.print()
   },
 }
 
@@ -120,7 +120,7 @@ async function addMember(
   trusted: string,
   hasSettings: boolean,
 ): Promise<void> {
-  const { authority, changes, report } = run
+  const { authority, changes, output } = run
   const directory = join(run.path, name)
   // The server certificate allows client authentication too, because etcd dials its own client port with it.
   const profile = { sides: ['server', 'client'], hosts: authority.withLocalHosts(hosts) } as const
@@ -131,7 +131,7 @@ async function addMember(
   changes.file('create', join(directory, `${CA}.crt`), trusted)
   changes.pair('create', server)
   changes.pair('create', await issue('peer', hasSettings ? PEER_COMMON_NAME : name))
-  report.pair(`Created member ${name} in ${directory}`, server)
+  output.pair(`Created member ${name} in ${directory}`, server)
 }
 
 /**
@@ -140,7 +140,7 @@ async function addMember(
  * argument is only a name.
  */
 async function maybeChangeHosts(
-  { path, authority, changes, report }: Run,
+  { path, authority, changes, output }: Run,
   cluster: ClusterEnvFiles,
   member: MemberArgument,
   { pairs }: CertOwner,
@@ -152,7 +152,7 @@ async function maybeChangeHosts(
   const isNamed = pairs.every(({ certificate }) => hosts.every((host) => hostsOf(certificate).includes(host)))
   const isMoved = hasHosts && cluster.hasSettings && hosts[0] !== first
   if (isNamed && !isMoved && before.every((host) => authority.allows(host))) {
-    report.pair(`Kept member ${name} in ${join(path, name)}`, pairs[0])
+    output.pair(`Kept member ${name} in ${join(path, name)}`, pairs[0])
     return false
   }
   if (!hasHosts && hosts[0] !== first) {
@@ -164,7 +164,7 @@ async function maybeChangeHosts(
   const changed = await Promise.all(pairs.map((pair) => authority.reissue(pair, pair.key, all)))
   for (const pair of changed) changes.certificate('replace', pair)
   cluster.changeHosts(member, first)
-  report.pair(`Changed the hosts of member ${name} from ${ownText(before)} to ${ownText(all)}`, changed[0]!)
+  output.pair(`Changed the hosts of member ${name} from ${ownText(before)} to ${ownText(all)}`, changed[0]!)
   return true
 }
 
@@ -172,23 +172,19 @@ async function maybeChangeHosts(
 const ownText = (hosts: readonly string[]): string =>
   hosts.filter((host, i) => i === 0 || !LOCAL_HOSTS.includes(host)).join()
 
-async function maybeAddClient(
-  run: Run,
-  { name, isUser }: ClientArgument,
-  holder: CertOwner | undefined,
-): Promise<void> {
+async function maybeAddClient(run: Run, { name, isUser }: ClientArgument, owner: CertOwner | undefined): Promise<void> {
   const stem = join(run.path, name)
-  if (holder === undefined) {
+  if (owner === undefined) {
     const subject = isUser ? { commonName: name } : { organization: name }
     const pair = await run.authority.issue(stem, { subject, sides: ['client'], hosts: [] })
     run.changes.pair('create', pair)
-    return run.report.pair(`Created client ${name} in ${stem}.crt`, pair)
+    return run.output.pair(`Created client ${name} in ${stem}.crt`, pair)
   }
-  if (isUser !== (commonNameIn(holder.pairs[0].certificate) !== undefined)) {
+  if (isUser !== (commonNameIn(owner.pairs[0].certificate) !== undefined)) {
     const remedy = 'Use another name, or remove it and its key'
     throw new CommandFailed(`${stem}.crt exists, and has ${isUser ? 'no' : 'a'} common name. ${remedy}`)
   }
-  run.report.pair(`Kept client ${name} in ${stem}.crt`, holder.pairs[0])
+  run.output.pair(`Kept client ${name} in ${stem}.crt`, owner.pairs[0])
 }
 
 /**
@@ -198,14 +194,14 @@ async function maybeAddClient(
 function refuseTwins(
   members: readonly MemberArgument[],
   clients: readonly ClientArgument[],
-  holders: readonly CertOwner[],
+  owners: readonly CertOwner[],
 ): void {
   const wanted = [
     ...members.map(({ name }) => ({ kind: 'member', name })),
     ...clients.map(({ name }) => ({ kind: 'client', name })),
   ]
   for (const [i, { kind, name }] of wanted.entries()) {
-    const others = [...wanted.slice(0, i), ...holders.filter((holder) => holder.kind !== kind || holder.name !== name)]
+    const others = [...wanted.slice(0, i), ...owners.filter((owner) => owner.kind !== kind || owner.name !== name)]
     const twin = others.find((other) => other.name.toLowerCase() === name.toLowerCase())
     if (twin !== undefined) throw badArguments(`the ${kind} ${name} has the name of the ${twin.kind} ${twin.name}`)
   }

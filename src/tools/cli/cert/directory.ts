@@ -50,7 +50,7 @@ export interface PkiDirectory {
   readonly next: CertKeyPair | undefined
   /** Signs certificates: `next` from the second round of a rotation on, else `ca`. */
   readonly signer: CertKeyPair
-  readonly holders: readonly CertOwner[]
+  readonly owners: readonly CertOwner[]
 }
 
 /** Directory of the next CA. No member can have this name. */
@@ -92,9 +92,9 @@ export function readPkiDirectory(path: string): PkiDirectory | undefined {
     const stem = join(path, name)
     return { kind: 'client', name, pairs: [issued(stem, `${stem}.crt and its key`)] }
   }
-  const holders = [...members.map(member), ...[...stems].map(client)]
-  const hasSigned = next !== undefined && holders.some(({ pairs }) => pairs.some((pair) => isSignedByCa(pair, next)))
-  return { ca, next, signer: hasSigned ? next : ca, holders }
+  const owners = [...members.map(member), ...[...stems].map(client)]
+  const hasSigned = next !== undefined && owners.some(({ pairs }) => pairs.some((pair) => isSignedByCa(pair, next)))
+  return { ca, next, signer: hasSigned ? next : ca, owners }
 }
 
 /** Like `readPkiDirectory`, for the commands that make no CA. */

@@ -22,21 +22,21 @@ export const renew: Subcommand = {
   ],
   run: async (flags, names) => {
     const [path, days, nowMs] = [pkiPathOf(flags), validityDaysOf(flags), Date.now()]
-    const { ca, next, signer, holders } = mustReadPkiDirectory(path)
+    const { ca, next, signer, owners } = mustReadPkiDirectory(path)
     if (flags.isOn('ca') && next !== undefined)
       throw new CommandFailed(`${next.stem}.crt is about to replace the CA. Finish "quorate cert rotate" first`)
-    const unknown = names.find((name) => !holders.some((holder) => holder.name === name))
+    const unknown = names.find((name) => !owners.some((owner) => owner.name === name))
     if (unknown !== undefined) throw new CommandFailed(`${path} has no member or client ${JSON.stringify(unknown)}`)
     const authority = flags.isOn('ca') ? await Authority.renew(ca, nowMs, days) : new Authority(signer, nowMs, days)
 
     const changes = new PendingFileChanges()
-    const report = new CertCommandOutput(nowMs)
-    const trusted = memberCaBundle({ path, holders, report }, flags.isOn('ca') ? authority.ca : ca, next)
+    const output = new CertCommandOutput(nowMs)
+    const trusted = memberCaBundle({ path, owners, output }, flags.isOn('ca') ? authority.ca : ca, next)
     if (flags.isOn('ca')) {
       changes.certificate('replace', authority.ca)
-      report.pair('Renewed the CA', authority.ca)
+      output.pair('Renewed the CA', authority.ca)
     }
-    for (const { kind, name, pairs } of holders) {
+    for (const { kind, name, pairs } of owners) {
       const isChosen = names.length === 0 || names.includes(name)
       if (kind === 'member' && (isChosen || flags.isOn('ca'))) {
         changes.file('replace', join(path, name, `${CA}.crt`), trusted)
@@ -49,10 +49,10 @@ export const renew: Subcommand = {
         if (flags.isOn('new-keys')) changes.pair('replace', pair)
         else changes.certificate('replace', pair)
       }
-      report.pair(`Renewed ${kind} ${name}`, renewed[0]!)
+      output.pair(`Renewed ${kind} ${name}`, renewed[0]!)
     }
     await changes.write()
-    report.warn(...authority.warnings)
-    report.print()
+    output.warn(...authority.warnings)
+    output.print()
   },
 }

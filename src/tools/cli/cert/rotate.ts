@@ -33,7 +33,7 @@ interface Run extends PkiDirectory {
   readonly days: number
   readonly nowMs: number
   readonly changes: PendingFileChanges
-  readonly report: CertCommandOutput
+  readonly output: CertCommandOutput
 }
 
 export const rotate: Subcommand = {
@@ -47,15 +47,15 @@ To change to a CA of your own, put its ca.crt and ca.key into pki/${NEXT_CA_DIRE
     const round = ROUNDS.get(args.join(' '))
     if (round === undefined) throw badArguments('cert rotate needs the round: 1, 2 or 3')
     const [path, days, nowMs] = [pkiPathOf(flags), validityDaysOf(flags), Date.now()]
-    const [changes, report] = [new PendingFileChanges(), new CertCommandOutput(nowMs)]
-    await round({ ...mustReadPkiDirectory(path), path, days, nowMs, changes, report })
+    const [changes, output] = [new PendingFileChanges(), new CertCommandOutput(nowMs)]
+    await round({ ...mustReadPkiDirectory(path), path, days, nowMs, changes, output })
     await changes.write()
-    report.print()
+    output.print()
   },
 }
 
 async function trustBoth(run: Run): Promise<void> {
-  const { path, ca, next, holders, days, nowMs, changes, report } = run
+  const { path, ca, next, owners, days, nowMs, changes, output } = run
   if (next?.key.equals(ca.key) === true) {
     throw new CommandFailed(
       `${next.stem}.key is the key of the present CA. Put another CA there, or remove ${dirname(next.stem)}`,
@@ -71,7 +71,7 @@ async function trustBoth(run: Run): Promise<void> {
       ? await Authority.create(join(path, NEXT_CA_DIRECTORY, CA), nowMs, days)
       : new Authority(next, nowMs, days)
   // Trial run: a CA that cannot sign every certificate is refused now, and not in the middle of the rotation.
-  for (const pair of holders.flatMap(({ pairs }) => pairs)) await authority.reissue(pair, pair.key)
+  for (const pair of owners.flatMap(({ pairs }) => pairs)) await authority.reissue(pair, pair.key)
   // Unrelated CAs that the operator has added to ca.crt stay trusted after the rotation.
   const old = chainOf(ca)
   const others = ca.all.filter((certificate) => !old.includes(certificate))
@@ -82,43 +82,43 @@ async function trustBoth(run: Run): Promise<void> {
   const both = { ...ca, all: distinct([...ca.all, ...last.all]) }
   giveToMembers(run, memberCaBundle(run, both, last))
   changes.certificate('replace', both)
-  report.pair(`${next === undefined ? 'Created' : 'Kept'} the new CA in ${last.stem}.crt`, last)
-  report.line(`${ca.stem}.crt now trusts both CAs`)
-  report.line(`Give each member its files, and each client and archiver ${ca.stem}.crt. Once all use them, run round 2`)
-  report.warn(...authority.warnings)
+  output.pair(`${next === undefined ? 'Created' : 'Kept'} the new CA in ${last.stem}.crt`, last)
+  output.line(`${ca.stem}.crt now trusts both CAs`)
+  output.line(`Give each member its files, and each client and archiver ${ca.stem}.crt. Once all use them, run round 2`)
+  output.warn(...authority.warnings)
 }
 
 async function replacePairs(run: Run): Promise<void> {
-  const { holders, days, nowMs, changes, report } = run
+  const { owners, days, nowMs, changes, output } = run
   const next = trustedNext(run)
   const authority = new Authority(next, nowMs, days)
-  for (const { kind, name, pairs } of holders) {
+  for (const { kind, name, pairs } of owners) {
     const old = pairs.filter((pair) => !isSignedByCa(pair, next))
     // Drop the other certificates in each file: they are intermediates of the old CA.
     const replaced = await Promise.all(
       old.map((pair) => authority.reissue({ ...pair, all: [pair.certificate] }, newKey())),
     )
     for (const pair of replaced) changes.pair('replace', pair)
-    report.pair(`${old.length > 0 ? 'Replaced' : 'Kept'} ${kind} ${name}`, replaced[0] ?? pairs[0])
+    output.pair(`${old.length > 0 ? 'Replaced' : 'Kept'} ${kind} ${name}`, replaced[0] ?? pairs[0])
   }
-  report.line(
+  output.line(
     'Give each member its files, and each client and archiver its certificate and key. Once all use them, run round 3',
   )
-  report.warn(...authority.warnings)
+  output.warn(...authority.warnings)
 }
 
 function dropOld(run: Run): void {
-  const { ca, holders, changes, report } = run
+  const { ca, owners, changes, output } = run
   const next = trustedNext(run)
-  const old = holders.flatMap(({ pairs }) => pairs).find((pair) => !isSignedByCa(pair, next))
+  const old = owners.flatMap(({ pairs }) => pairs).find((pair) => !isSignedByCa(pair, next))
   if (old !== undefined) throw new CommandFailed(`${old.stem}.crt comes from the old CA. Run round 2 first`)
   giveToMembers(run, caBundleAfterRotation(run, next))
   // ca.key is replaced before ca.crt. The old ca.crt already contains the new key's certificate, so a run that is
   // interrupted between the two can be repeated.
   changes.pair('replace', { ...next, stem: ca.stem })
   changes.remove(next)
-  report.pair(`${ca.stem}.crt now has the new CA without the old one`, next)
-  report.line(`Give each member its files, and each client and archiver ${ca.stem}.crt. That ends the rotation`)
+  output.pair(`${ca.stem}.crt now has the new CA without the old one`, next)
+  output.line(`Give each member its files, and each client and archiver ${ca.stem}.crt. That ends the rotation`)
 }
 
 const ROUNDS = new Map<string, (run: Run) => Promise<void> | void>([
@@ -133,8 +133,8 @@ function trustedNext({ path, ca, next }: Run): CertKeyPair {
   throw new CommandFailed(`${path} is not in a rotation. Begin one with round 1`)
 }
 
-function giveToMembers({ path, holders, changes }: Run, trusted: string): void {
-  for (const { kind, name } of holders) {
+function giveToMembers({ path, owners, changes }: Run, trusted: string): void {
+  for (const { kind, name } of owners) {
     if (kind === 'member') changes.file('replace', join(path, name, `${CA}.crt`), trusted)
   }
 }

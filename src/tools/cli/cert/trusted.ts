@@ -11,8 +11,8 @@ import type { CertCommandOutput } from './cert-command-output.js'
 
 interface Run {
   readonly path: string
-  readonly holders: readonly CertOwner[]
-  readonly report: CertCommandOutput
+  readonly owners: readonly CertOwner[]
+  readonly output: CertCommandOutput
 }
 
 /**
@@ -23,7 +23,7 @@ export function memberCaBundle(run: Run, ca: CertKeyPair, next: CertKeyPair | un
   const above = ancestorsOf(ca, next)
   const kept = above.filter((certificate) => isTrusted(run, certificate))
   if (kept.length > 0) {
-    run.report.warn(
+    run.output.warn(
       `members trust every certificate below ${namesOf(kept)}, also those of other CAs. ` +
         `Unless clients need that, remove it from ${CA}.crt in each member's directory, run "quorate cert renew", ` +
         'and copy the files again',
@@ -39,7 +39,7 @@ export function caBundleAfterRotation(run: Run, next: CertKeyPair): string {
   const above = ancestorsOf(next, undefined)
   const dropped = above.filter((certificate) => isTrusted(run, certificate))
   if (dropped.length > 0) {
-    run.report.warn(
+    run.output.warn(
       `members no longer trust ${namesOf(dropped)}. If it has signed clients itself, append it to ${CA}.crt in each ` +
         `member's directory. If another CA below it has, append that CA to ${join(run.path, CA)}.crt. ` +
         'Then run "quorate cert renew" before you copy the files',
@@ -60,8 +60,8 @@ function ancestorsOf(ca: CertKeyPair, next: CertKeyPair | undefined): X509Certif
  * Tells whether any member's ca.crt has this CA. Compares the public key, which a renewed CA keeps. Certificates are
  * not parsed, so that a corrupt one does not block the renewal that would replace it.
  */
-const isTrusted = ({ path, holders }: Run, certificate: X509Certificate): boolean =>
-  holders
+const isTrusted = ({ path, owners }: Run, certificate: X509Certificate): boolean =>
+  owners
     .filter(({ kind }) => kind === 'member')
     .flatMap(({ name }) => readPem(readOperatorFileSync(join(path, name, `${CA}.crt`))).blocks)
     .some(({ der }) => Buffer.from(der).includes(keyOf(certificate)))

@@ -15,7 +15,7 @@ interface Scene {
   readonly third?: 'unreachable' | 'down' | 'falls silent'
   readonly leaderErrors?: string[]
   readonly responseMs?: number
-  readonly isEnough?: (standings: readonly CatchUpStatus[]) => boolean
+  readonly isEnough?: (catchUpStatuses: readonly CatchUpStatus[]) => boolean
 }
 
 async function play(scene: Scene): Promise<{ verdicts: string; tookMs: number }> {
@@ -44,11 +44,13 @@ async function play(scene: Scene): Promise<{ verdicts: string; tookMs: number }>
     askStatus: () => respond(statusOf(id)),
     askMatched: () => respond(new Map(courses.map((course, i) => [BigInt(i + 1), course(nowMs)]))),
   }))
-  const standings = await pollCatchUpStatus(members, scene.isEnough, {
+  const catchUpStatuses = await pollCatchUpStatus(members, scene.isEnough, {
     nowMs: () => nowMs,
     pause: async (ms) => void (nowMs += ms),
   })
-  const words = standings.map(({ hasCaughtUp }) => (hasCaughtUp === undefined ? '?' : hasCaughtUp ? 'ok' : 'behind'))
+  const words = catchUpStatuses.map(({ hasCaughtUp }) =>
+    hasCaughtUp === undefined ? '?' : hasCaughtUp ? 'ok' : 'behind',
+  )
   return { verdicts: words.join(' '), tookMs: nowMs }
 }
 

@@ -47,26 +47,28 @@ const REAL_TIME = { nowMs: () => performance.now(), pause: (ms: number): Promise
 /** Reports for each member whether it has caught up. Stops waiting once `isEnough` accepts the results so far. */
 export async function pollCatchUpStatus(
   members: readonly PolledMember[],
-  isEnough: (standings: readonly CatchUpStatus[]) => boolean = () => false,
+  isEnough: (catchUpStatuses: readonly CatchUpStatus[]) => boolean = () => false,
   { nowMs, pause } = REAL_TIME,
 ): Promise<CatchUpStatus[]> {
   const statuses = members.map(({ status }) => status)
   let readings = await readingsOf(members, statuses)
   const mark = newestClusterIndex(readings)
   const endMs = nowMs() + MEMBER_CATCH_UP_TIMEOUT_MS
-  let standings: CatchUpStatus[] = []
+  let catchUpStatuses: CatchUpStatus[] = []
   for (let pauseMs = FIRST_PAUSE_MS, isLast = false; ; pauseMs *= 2) {
     const stalls = statuses.map((status) => findDiskStall(status?.errors ?? []))
-    standings = members.map(({ isLinked }, i): CatchUpStatus => {
+    catchUpStatuses = members.map(({ isLinked }, i): CatchUpStatus => {
       if (stalls[i] !== undefined) return { hasCaughtUp: false, problem: sanitizeForTerminal(stalls[i]) }
-      if (standings[i]?.hasCaughtUp === true) return standings[i]
+      if (catchUpStatuses[i]?.hasCaughtUp === true) return catchUpStatuses[i]
       const lack = isLinked || statuses[i] !== undefined ? missingEntryCount(readings[i]!, mark, readings) : undefined
       // Without a new reading, keep the last result: a lost response must not hide that the member lagged.
-      if (lack === undefined) return standings[i] ?? { hasCaughtUp: undefined, problem: '' }
+      if (lack === undefined) return catchUpStatuses[i] ?? { hasCaughtUp: undefined, problem: '' }
       return { hasCaughtUp: lack === 0, problem: lack === 0 ? '' : missingEntriesText(lack) }
     })
-    const awaited = [...members.keys()].filter((i) => standings[i]!.hasCaughtUp === false && stalls[i] === undefined)
-    if (isLast || awaited.length === 0 || isEnough(standings)) return standings
+    const awaited = [...members.keys()].filter(
+      (i) => catchUpStatuses[i]!.hasCaughtUp === false && stalls[i] === undefined,
+    )
+    if (isLast || awaited.length === 0 || isEnough(catchUpStatuses)) return catchUpStatuses
     // Poll once more at the deadline. A member must not count as lagging just because an earlier response was slow.
     const leftMs = Math.max(0, endMs - nowMs())
     isLast = leftMs <= pauseMs

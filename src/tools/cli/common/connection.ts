@@ -43,11 +43,11 @@ export const CLUSTER_FLAGS: readonly Flag[] = [
  */
 export const connectionFromFlags = async (
   flags: FlagValues,
-  { input = new StdinReader(), isAnonymous = false } = {},
+  { stdin = new StdinReader(), isAnonymous = false } = {},
 ): Promise<CliConnectionOptions> => ({
   clock: systemClock,
   tls: tlsFromFlags(flags),
-  user: isAnonymous ? undefined : await userOf(flags.text('user'), flags.text('password'), input),
+  user: isAnonymous ? undefined : await userOf(flags.text('user'), flags.text('password'), stdin),
   dialTimeoutMs: flags.durationMs('dial-timeout'),
   keepaliveTimeMs: flags.durationMs('keepalive-time'),
   keepaliveTimeoutMs: flags.durationMs('keepalive-timeout'),
@@ -97,10 +97,10 @@ export function linkTo(endpoint: string, connection: CliConnectionOptions): Grpc
 /** Reads `--command-timeout`, where 0 means none. */
 export const commandTimeoutMs = (flags: FlagValues): number => flags.durationMs('command-timeout') || Infinity
 
-const userOf = async (user: string, password: string, input: StdinReader): Promise<CliConnectionOptions['user']> => {
+const userOf = async (user: string, password: string, stdin: StdinReader): Promise<CliConnectionOptions['user']> => {
   if (user === '') return undefined
   if (password !== '') return { name: user, password }
   const colon = user.indexOf(':')
-  if (colon < 0) return { name: user, password: await input.password('Password: ') }
+  if (colon < 0) return { name: user, password: await stdin.password('Password: ') }
   return { name: user.slice(0, colon), password: user.slice(colon + 1) }
 }

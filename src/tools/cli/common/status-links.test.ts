@@ -130,12 +130,12 @@ t.test('withholding reports never turns a no into a yes, or a yes into a no', as
 
 t.test('names broken and unknown links', async (t) => {
   const members = membersOf({ names: 'abcd', cut: ['bc'], changes: { a: ETCD, c: ETCD, d: ETCD } })
-  const map = new ConnectivityGraph(members)
-  matches(t, map.broken, [
+  const graph = new ConnectivityGraph(members)
+  matches(t, graph.broken, [
     { from: 'b', to: 'c', urls: ['c'], error: 'refused', works: false },
     { from: 'c', to: 'b', urls: ['b'], error: /does not report/, works: false },
   ])
-  t.same(map.unknown, [['c', 'd']])
+  t.same(graph.unknown, [['c', 'd']])
 })
 
 t.test('a member may be replaced only if nothing relies on it', async (t) => {

@@ -149,8 +149,8 @@ export class ConnectivityGraph {
   #hasClique(among: readonly MemberConnectivity[], size: number): boolean {
     if (size === 0 || among.length < size) return size === 0
     return among.some((first, i) => {
-      const linked = among.slice(i + 1).filter((other) => this.#state(first, other) === 'works')
-      return this.#hasClique(linked, size - 1)
+      const connectivity = among.slice(i + 1).filter((other) => this.#state(first, other) === 'works')
+      return this.#hasClique(connectivity, size - 1)
     })
   }
 

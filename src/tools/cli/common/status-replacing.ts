@@ -11,8 +11,8 @@ import { ConnectivityGraph, type MemberConnectivity } from './status-links.js'
 export function reasonsNotToReplace(members: readonly MemberConnectivity[], nameOrId: string): string[] {
   const member = members.find(({ name, id }) => name === nameOrId || id === nameOrId)
   if (member === undefined) return [`no member has this name or ID; name one that the status lists`]
-  const map = new ConnectivityGraph(members)
-  const undialed = map.broken.map(
+  const graph = new ConnectivityGraph(members)
+  const undialed = graph.broken.map(
     ({ from, to, urls, error }) => `${from} cannot dial ${to} at ${urls.join(', ')}: ${error}${remedyOf(from, error)}`,
   )
   const untunneled = members.flatMap(({ name, links = [] }) =>
@@ -25,7 +25,7 @@ export function reasonsNotToReplace(members: readonly MemberConnectivity[], name
       ),
   )
   const obstacles = [...undialed, ...untunneled]
-  const { canStop, canStopReason } = map.verdictOf(member)
+  const { canStop, canStopReason } = graph.verdictOf(member)
   if (canStop === 'yes') return obstacles
   const remedy = canStop === 'unknown' && member.isLeader ? '; move the leadership with "etcdctl move-leader"' : ''
   const verb = canStop === 'no' ? 'depends' : 'may depend'

@@ -73,17 +73,17 @@ function warnOfEmptyPassword(name: string): void {
   process.stderr.write(`Warning: the password of ${name} is empty, so anybody can log in as that user\n`)
 }
 
-async function askPassword({ flags, input }: CommandContext, name: string): Promise<string> {
+async function askPassword({ flags, stdin }: CommandContext, name: string): Promise<string> {
   if (!flags.isOn(INTERACTIVE_FLAG.name)) {
     // Differs: the whole line is consumed. etcdctl leaves its rest, such as the LF of CR LF, in the input, where the
     // next command reads it as its password.
-    const word = (await input.password('')).trim().split(/\s/)[0]!
+    const word = (await stdin.password('')).trim().split(/\s/)[0]!
     if (word === '') warnOfEmptyPassword(name)
     return word
   }
-  const password = await input.password(`Password of ${name}: `)
+  const password = await stdin.password(`Password of ${name}: `)
   if (password === '') throw badArguments('empty password')
-  if ((await input.password(`Type password of ${name} again for confirmation: `)) !== password)
+  if ((await stdin.password(`Type password of ${name} again for confirmation: `)) !== password)
     throw badArguments('given passwords are different')
   return password
 }

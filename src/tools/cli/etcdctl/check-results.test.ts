@@ -3,19 +3,19 @@ import { RequestRateLimiter, PerfCheckStats } from './check-results.js'
 
 t.test('a minute has the requests of the rate, and a stall costs all but a burst', async (t) => {
   const countWith = (stallMs: number): number => {
-    const pace = new RequestRateLimiter(1000, 200, 0)
+    const limiter = new RequestRateLimiter(1000, 200, 0)
     let count = 0
-    for (let nowMs = 0; (nowMs = Math.max(nowMs, pace.next(nowMs))) < 60_000;) if (++count === 100) nowMs += stallMs
+    for (let nowMs = 0; (nowMs = Math.max(nowMs, limiter.next(nowMs))) < 60_000;) if (++count === 100) nowMs += stallMs
     return count
   }
   t.same([0, 150, 1201].map(countWith), [60_000, 60_000, 59_000])
 })
 
 function verdictOf(seconds: readonly number[], errors: readonly string[] = []): [boolean, ...string[]] {
-  const results = new PerfCheckStats()
-  for (const one of seconds) results.add(one)
-  for (const error of errors) results.addError(error)
-  const { isPassed, lines } = results.verdict(10, 1)
+  const stats = new PerfCheckStats()
+  for (const one of seconds) stats.add(one)
+  for (const error of errors) stats.addError(error)
+  const { isPassed, lines } = stats.verdict(10, 1)
   return [isPassed, ...lines]
 }
 const times = (count: number, seconds: number): number[] => Array<number>(count).fill(seconds)

@@ -72,12 +72,12 @@ async function perf(context: CommandContext, run: Run, signal: AbortSignal): Pro
   process.once('SIGINT', () => shortened.abort())
   const [startMs, loopAtStart] = [performance.now(), performance.eventLoopUtilization()]
   const endMs = startMs + PERF_SECONDS * 1000
-  const pace = new RequestRateLimiter(perSecond, clients, startMs)
+  const limiter = new RequestRateLimiter(perSecond, clients, startMs)
   await run.write(
     { keyBytes: 256, valueBytes: 1024, signal },
     async () => {
       const nowMs = performance.now()
-      const atMs = pace.next(nowMs)
+      const atMs = limiter.next(nowMs)
       if (Math.max(atMs, nowMs) >= endMs) return false
       if (atMs > nowMs)
         await delay(atMs - nowMs, undefined, { signal: withoutListenerLimit(signal) }).catch(() => undefined)
@@ -85,7 +85,7 @@ async function perf(context: CommandContext, run: Run, signal: AbortSignal): Pro
     },
     () => `${Math.floor((performance.now() - startMs) / 1000)} / ${PERF_SECONDS} s`,
   )
-  const { lines, isPassed } = run.results.verdict(perSecond, (performance.now() - startMs) / 1000)
+  const { lines, isPassed } = run.stats.verdict(perSecond, (performance.now() - startMs) / 1000)
   const isBusy = performance.eventLoopUtilization(loopAtStart).utilization > BUSY_SHARE
   const revision = await run.deleteKeys(STEP_MS).catch(async (error: unknown) => {
     await context.say([`FAIL: Cleanup failed during key deletion: ERROR(${errorLineOf(error)})`])
@@ -117,7 +117,7 @@ async function datascale(context: CommandContext, run: Run, signal: AbortSignal)
   signal.throwIfAborted()
   if (bytesAfter === undefined) return false
   await run.reclaim(revision)
-  const errors = run.results.errorLines()
+  const errors = run.stats.errorLines()
   const megabytes = ((bytesAfter - bytesBefore) / 2 ** 20).toFixed(2)
   await context.say(errors.length > 0 ? errors : [`PASS: Approximate system memory used : ${megabytes} MB.`])
   return errors.length === 0
@@ -154,7 +154,7 @@ interface Writes {
 /** The clients of one check, each with a connection of its own. */
 class Run {
   readonly load: Load
-  readonly results = new PerfCheckStats()
+  readonly stats = new PerfCheckStats()
   readonly #context: CommandContext
   readonly #prefix: string
   readonly #clients: Endpoints[] = []
@@ -203,19 +203,19 @@ class Run {
           await endpoint.unary(KVService, methods.put, messageOf(pb.PutRequest, { key, value }), {
             timeoutMs: Infinity,
           })
-          this.results.add((performance.now() - startMs) / 1000)
+          this.stats.add((performance.now() - startMs) / 1000)
         } catch (error) {
           if (hasCode(error, 'UNAVAILABLE')) throw error
-          this.results.addError(errorLineOf(error))
+          this.stats.addError(errorLineOf(error))
         }
       }
     }
     // A client that loses its connection continues at the next member, and stops if no member is reachable.
     const onLost = (error: unknown, url: string | undefined): void => {
       if (url === undefined) throw error
-      this.results.addError(errorLineOf(error))
+      this.stats.addError(errorLineOf(error))
     }
-    const onEnd = (error: unknown): void => this.results.addError(errorLineOf(error))
+    const onEnd = (error: unknown): void => this.stats.addError(errorLineOf(error))
     const show = (text: string): void => void (process.stderr.isTTY && process.stderr.write(`\r\x1b[K${text}`))
     const timer = setInterval(() => show(progress()), PROGRESS_MS)
     await Promise.all(this.#clients.map((client) => client.follow(writeAt, { onLost }).catch(onEnd)))

@@ -60,7 +60,7 @@ export function throwIfResourceExhausted(error: unknown): void {
 export class CommandContext {
   readonly flags: FlagValues
   readonly format: string
-  readonly input = new StdinReader()
+  readonly stdin = new StdinReader()
   #servers: Promise<ChosenServers> | undefined
   #endpoints: Endpoints | undefined
 
@@ -76,7 +76,7 @@ export class CommandContext {
 
   /** Returns the endpoints and their connection settings. The first call prompts for a missing password. */
   servers(): Promise<ChosenServers> {
-    return (this.#servers ??= serversFromFlags(this.flags, this.input))
+    return (this.#servers ??= serversFromFlags(this.flags, this.stdin))
   }
 
   async endpoints(): Promise<Endpoints> {

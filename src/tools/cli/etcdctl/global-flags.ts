@@ -46,11 +46,11 @@ export const GLOBAL_FLAGS: readonly Flag[] = [
  * Reads `GLOBAL_FLAGS`, and asks for a missing password.
  * @throws CommandFailed
  */
-export async function serversFromFlags(flags: FlagValues, input?: StdinReader): Promise<ChosenServers> {
+export async function serversFromFlags(flags: FlagValues, stdin?: StdinReader): Promise<ChosenServers> {
   const empty = ['cert', 'key', 'cacert'].find((name) => flags.isGiven(name) && flags.text(name) === '')
   if (IS_ETCDCTL && empty !== undefined) throw badArguments(`empty string is passed to --${empty} option`)
   const token = flags.text('auth-jwt-token')
-  const basic = await connectionFromFlags(flags, { input, isAnonymous: token !== '' })
+  const basic = await connectionFromFlags(flags, { stdin, isAnonymous: token !== '' })
   const [sendBytes, receiveBytes] = [flags.count('max-request-bytes'), flags.count('max-recv-bytes')]
   if (IS_ETCDCTL && receiveBytes > 0 && sendBytes > receiveBytes) {
     const message = `gRPC message recv limit (${receiveBytes} bytes) must be greater than send limit (${sendBytes} bytes)`

@@ -97,7 +97,7 @@ export const put = defineCommand('put', {
     if (requests.lacksValue(context.flags, args)) {
       // Read a missing password first: on standard input it comes before the value.
       await context.servers()
-      request.value = await context.input.rest()
+      request.value = await context.stdin.rest()
       if (request.value.length === 0) throw badArguments(requests.PUT_USAGE)
     }
     await context.show('put', await context.call(KVService, methods.put, request))
@@ -132,7 +132,7 @@ export const txn = defineCommand('txn', {
       if (context.flags.isOn('interactive')) await context.say([prompt])
       const items: T[] = []
       for (;;) {
-        const bytes = await context.input.line()
+        const bytes = await context.stdin.line()
         if (bytes === undefined)
           throw new CommandFailed('EOF: each of the three parts ends with an empty line', Exit.badInput)
         const line = decodeLosslessText(bytes).trim()

@@ -123,13 +123,13 @@ function prefixesOf(flags: FlagValues): Prefixes {
 }
 
 /** Returns a `CommandContext` for the destination cluster, by translating the `--dest-*` flags to global flags. */
-async function destinationOf({ flags, input }: CommandContext, url: string): Promise<CommandContext> {
+async function destinationOf({ flags, stdin }: CommandContext, url: string): Promise<CommandContext> {
   if (/^[\s,]*$/.test(url)) throw badArguments('the destination is empty')
   const [user, password] = [flags.text('dest-user'), flags.text('dest-password')]
   const isAsked = user !== '' && password === '' && !user.includes(':')
   const values = [
     ['endpoints', url],
-    ['user', isAsked ? `${user}:${await input.password('Destination Password: ')}` : user],
+    ['user', isAsked ? `${user}:${await stdin.password('Destination Password: ')}` : user],
     ['password', password],
     ...SHARED_FLAGS.map((name) => [name, flags.text(name)]),
     ...TLS_FLAGS.map((name) => [name, flags.text(`dest-${name}`)]),
@@ -260,19 +260,19 @@ class Mirror {
     // Fragments bound the size of a response.
     const fields = { ...this.#range, startRevision, progressNotify: true, fragment: true }
     const create = messageOf(pb.WatchCreateRequest, fields)
-    const backlog = new BoundedJobQueue(BACKLOG_BYTES)
+    const queue = new BoundedJobQueue(BACKLOG_BYTES)
     this.nextRevision = startRevision
     await this.#source
-      .follow((endpoint) => this.#watch(endpoint, create, backlog), backlog.failed)
-      .finally(() => backlog.drain())
+      .follow((endpoint) => this.#watch(endpoint, create, queue), queue.failed)
+      .finally(() => queue.drain())
   }
 
   /**
    * Queues the changes from one member. Advances `create.startRevision`, so that the next watch resumes without a gap.
    */
-  async #watch(endpoint: Endpoint, create: pb.WatchCreateRequest, backlog: BoundedJobQueue): Promise<never> {
+  async #watch(endpoint: Endpoint, create: pb.WatchCreateRequest, queue: BoundedJobQueue): Promise<never> {
     const request = messageOf(pb.WatchRequest, { createRequest: create })
-    const call = { needsLeader: true, signal: backlog.failed }
+    const call = { needsLeader: true, signal: queue.failed }
     /** Changes of one revision, which may go on in the next fragment. */
     let changes: Event[] = []
     const endRevision = async (): Promise<void> => {
@@ -280,13 +280,13 @@ class Mirror {
       changes = []
       create.startRevision = modRevisionOf(events[0]!.kv!) + 1
       const bytes = events.reduce((sum, { kv }) => sum + kv!.length + EVENT_BYTES, 0)
-      await backlog.add(bytes, () => this.#write(events))
+      await queue.add(bytes, () => this.#write(events))
     }
     for await (const response of endpoint.stream(WatchService, WatchService.methods.watch, request, call)) {
       const { header, created, canceled, cancelReason, compactRevision, fragment, events } = response
       if (compactRevision > 0) throw new CommandFailed(COMPACTED)
       if (canceled) throw new CommandFailed(`watch was canceled (${errorLineOf(cancelReason)})`)
-      if (created) await this.#checkSource(endpoint, backlog.failed)
+      if (created) await this.#checkSource(endpoint, queue.failed)
       else if (header!.revision > this.#position.revision)
         this.#position = { ...this.#position, revision: header!.revision }
       for (const event of eventsOf(response)) {
@@ -296,7 +296,7 @@ class Mirror {
       if (changes.length > 0 && !fragment) await endRevision()
       if (events.length > 0 || created) continue
       const next = (create.startRevision = Math.max(create.startRevision, header!.revision + 1))
-      await backlog.add(EVENT_BYTES, async () => void (this.nextRevision = next))
+      await queue.add(EVENT_BYTES, async () => void (this.nextRevision = next))
     }
     throw new EtcdError('UNAVAILABLE', 'the server ended the watch')
   }

@@ -63,7 +63,7 @@ async function converse(context: CommandContext, runner: ProgramRunner): Promise
   await context.servers()
   const watchers = new Set<Watcher>()
   const readLines = async (fail: (error: unknown) => void): Promise<never> => {
-    for (let bytes; (bytes = await context.input.line({ isAside: true })) !== undefined;) {
+    for (let bytes; (bytes = await context.stdin.line({ isAside: true })) !== undefined;) {
       const line = decodeLosslessText(bytes)
       const words = splitQuotedWords(line)
       if (words === undefined) throw new CommandFailed(`invalid escape in ${line}`, Exit.badInput)

@@ -97,23 +97,23 @@ async function measure(
     const read = readSnapshotFile(flags.text('snapshot'), 2, (file) => snapshotUsage(file, prefix, report))
     return ['snapshot', await read]
   }
-  const session = await KeyCommandClient.open(flags)
+  const client = await KeyCommandClient.open(flags)
   try {
-    return ['index', await session.inspect(quoratepb.InspectService.methods.usage, request)]
+    return ['index', await client.inspect(quoratepb.InspectService.methods.usage, request)]
   } catch (error) {
     if (!(error instanceof InspectUnsupported)) throw error
-    return ['reads', await readAll(session, request.prefix, report)]
+    return ['reads', await readAll(client, request.prefix, report)]
   }
 }
 
 /** Measures by reading all keys. Pauses after each page for as long as it took, to use at most half a server core. */
 async function readAll(
-  session: KeyCommandClient,
+  client: KeyCommandClient,
   prefix: Uint8Array,
   report: UsageReport,
 ): Promise<quoratepb.UsageResponse> {
   const range = { key: prefix.length === 0 ? Uint8Array.of(0) : prefix, rangeEnd: prefixEndBytes(prefix) }
-  const reader = new RangePages(session, range, 0)
+  const reader = new RangePages(client, range, 0)
   const [view, usage, progress] = [new KeyValueView(), new Usage('' as Key), new ProgressLine()]
   for (let read = 0; ;) {
     const startedMs = performance.now()

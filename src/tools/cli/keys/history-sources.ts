@@ -75,15 +75,15 @@ function historyOf(newest: Newest<HistoryChange>, limit: number, compactRevision
 }
 
 /** Finds the changes in the member's index, and reads only the values that are asked for. */
-export async function memberHistory(session: KeyCommandClient, query: HistoryQuery): Promise<History> {
+export async function memberHistory(client: KeyCommandClient, query: HistoryQuery): Promise<History> {
   const limit = query.limit + 1
   const newest = new Newest<HistoryChange>(limit)
   let compacted = 0
   const readAt = async (key: Uint8Array, revision: number): Promise<mvccpb.KeyValue | undefined> =>
-    (await session.range({ key, revision })).kvs.map(decodeKeyValue)[0]
+    (await client.range({ key, revision })).kvs.map(decodeKeyValue)[0]
   const addChanges = async (key: Uint8Array, upTo: number): Promise<void> => {
     const request = messageOf(quoratepb.HistoryRequest, { key, revision: upTo, limit })
-    const { revisions, compactRevision } = await session.inspect(methods.history, request)
+    const { revisions, compactRevision } = await client.inspect(methods.history, request)
     compacted = compactRevision
     for (const { revision, deleted } of revisions) {
       newest.add(revision, {
@@ -105,7 +105,7 @@ export async function memberHistory(session: KeyCommandClient, query: HistoryQue
     const request = messageOf(quoratepb.KeysRequest, { prefix: query.key, deleted: true, limit: PAGE_KEYS })
     let upTo = query.revision
     do {
-      const { header, entries, next, compactRevision } = await session.inspect(methods.keys, request)
+      const { header, entries, next, compactRevision } = await client.inspect(methods.keys, request)
       upTo ||= header!.revision
       compacted = compactRevision
       const changedLater: Uint8Array[] = []

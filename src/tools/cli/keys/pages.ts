@@ -13,17 +13,17 @@ export class RangePages {
   /** Revision to read at. With 0, the next page is read at the newest revision, which is then stored here. */
   revision: number
   isDone = false
-  readonly #session: Pick<KeyCommandClient, 'range'>
+  readonly #client: Pick<KeyCommandClient, 'range'>
   readonly #rangeEnd: Uint8Array
   #key: Uint8Array
   #limit = PAGE_KEYS_FIRST
 
   constructor(
-    session: Pick<KeyCommandClient, 'range'>,
+    client: Pick<KeyCommandClient, 'range'>,
     { key, rangeEnd }: { key: Uint8Array; rangeEnd: Uint8Array },
     revision: number,
   ) {
-    this.#session = session
+    this.#client = client
     this.#key = key
     this.#rangeEnd = rangeEnd
     this.revision = revision
@@ -32,7 +32,7 @@ export class RangePages {
   /** Reads the next page. After a failure, another call retries the same page. */
   async next(serializable: boolean): Promise<etcdserverpb.RangeResponse> {
     const range = { key: this.#key, rangeEnd: this.#rangeEnd, limit: this.#limit, revision: this.revision }
-    const page = await this.#session.range({ ...range, serializable })
+    const page = await this.#client.range({ ...range, serializable })
     const last = page.kvs.at(-1)
     this.revision ||= page.header!.revision
     this.isDone = !page.more || last === undefined

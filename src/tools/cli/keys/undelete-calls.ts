@@ -47,7 +47,7 @@ export async function inBatches<T>(
 }
 
 export class RetryingCalls {
-  readonly #session: KeyCommandClient
+  readonly #client: KeyCommandClient
   readonly #notify: (line: string) => void
   readonly #aliveLeases = new Map<LeaseId, Promise<boolean>>()
   /** Throttled calls queue up here, so that only one of them at a time tries again. */
@@ -55,13 +55,13 @@ export class RetryingCalls {
   #hasWaited = false
   #stop: CommandFailed | undefined
 
-  constructor(session: KeyCommandClient, notify: (line: string) => void) {
-    this.#session = session
+  constructor(client: KeyCommandClient, notify: (line: string) => void) {
+    this.#client = client
     this.#notify = notify
   }
 
   range(fields: Partial<pb.RangeRequest>): Promise<pb.RangeResponse> {
-    return this.#patiently(() => this.#session.range(fields))
+    return this.#patiently(() => this.#client.range(fields))
   }
 
   /** Returns undefined if the key does not exist at `revision`, or if that is compacted. 0 is the newest revision. */
@@ -75,7 +75,7 @@ export class RetryingCalls {
   }
 
   keys(request: quoratepb.KeysRequest): Promise<quoratepb.KeysResponse> {
-    return this.#patiently(() => this.#session.inspect(quoratepb.InspectService.methods.keys, request))
+    return this.#patiently(() => this.#client.inspect(quoratepb.InspectService.methods.keys, request))
   }
 
   /** Returns the revision of the last deletion of a key, which may exist again. */
@@ -86,13 +86,13 @@ export class RetryingCalls {
   /** Lists the changes of a key from `revision` backwards. 0 is the newest revision. */
   history(key: Uint8Array, revision: number): Promise<quoratepb.HistoryResponse> {
     const request = messageOf(quoratepb.HistoryRequest, { key, revision, limit: REVISIONS_MAX })
-    return this.#patiently(() => this.#session.inspect(quoratepb.InspectService.methods.history, request))
+    return this.#patiently(() => this.#client.inspect(quoratepb.InspectService.methods.history, request))
   }
 
   isAlive(id: LeaseId): Promise<boolean> {
     const request = messageOf(pb.LeaseTimeToLiveRequest, { id })
     const ask = async (): Promise<boolean> =>
-      (await this.#session.call(LeaseService, LeaseService.methods.leaseTimeToLive, request)).ttl >= 0
+      (await this.#client.call(LeaseService, LeaseService.methods.leaseTimeToLive, request)).ttl >= 0
     if (this.#aliveLeases.size >= LEASES_MAX) this.#aliveLeases.clear()
     if (!this.#aliveLeases.has(id)) this.#aliveLeases.set(id, this.#patiently(ask))
     return this.#aliveLeases.get(id)!
@@ -127,7 +127,7 @@ export class RetryingCalls {
     txn.success = puts.map(({ key, value, lease }) =>
       messageOf(pb.RequestOp, { requestPut: messageOf(pb.PutRequest, { key, value, lease }) }),
     )
-    return (await this.#session.call(KVService, KVService.methods.txn, txn)).succeeded
+    return (await this.#client.call(KVService, KVService.methods.txn, txn)).succeeded
   }
 
   /**

@@ -24,7 +24,7 @@ export interface Conflicts {
 export async function findConflicts(calls: RetryingCalls, objects: readonly PlannedObject[]): Promise<Conflicts> {
   const found: Conflicts = { reasons: new Map(), doubts: new Map() }
   const unique = objects
-    .filter(({ version: { ties } }) => ties !== undefined && sharesOf(ties).length > 0)
+    .filter(({ version: { bindings } }) => bindings !== undefined && sharesOf(bindings).length > 0)
     .sort((a, b) => (b.deletedAt ?? 0) - (a.deletedAt ?? 0))
   for (const root of new Set(unique.map(({ root }) => root))) {
     const search = new Search(calls, root, objects, found)
@@ -87,7 +87,7 @@ class Search {
       this.#attempt([object], async () => void recorded.set(object, await this.#recordedRivalOf(object))),
     )
     for (const object of objects) {
-      const shares = sharesOf(object.version.ties!)
+      const shares = sharesOf(object.version.bindings!)
       const taken = shares.find((share) => this.#holders.has(share))
       const reason = taken
         ? `its ${taken} belongs to ${textOf(this.#holders.get(taken)!)}; change or delete that`
@@ -98,16 +98,16 @@ class Search {
   }
 
   async #readServices(planned: readonly PlannedObject[]): Promise<void> {
-    const wanted = new Set(planned.flatMap(({ version }) => sharesOf(version.ties!)))
+    const wanted = new Set(planned.flatMap(({ version }) => sharesOf(version.bindings!)))
     const prefix = { key: bytesOfKey(`${this.#root}${ResourceDirectory.services}` as Key), isPrefix: true }
     let unreadable: Key | undefined
     for await (const batch of keysAt(this.#calls, prefix, 0)) {
       for (const present of batch) {
         const key = keyOf(present.key)
         if (this.#planned.has(key)) continue
-        const ties = readObjectBindings(this.#root, ResourceDirectory.services, (await present.read())!.value)
-        if (ties === undefined) unreadable = key
-        else for (const share of sharesOf(ties)) if (wanted.has(share)) this.#holders.set(share, key)
+        const bindings = readObjectBindings(this.#root, ResourceDirectory.services, (await present.read())!.value)
+        if (bindings === undefined) unreadable = key
+        else for (const share of sharesOf(bindings)) if (wanted.has(share)) this.#holders.set(share, key)
       }
     }
     if (unreadable !== undefined) this.#doubt(planned, `${textOf(unreadable)} cannot be read`)
@@ -115,20 +115,21 @@ class Search {
 
   /** Describes the conflict if the object's volume is bound to another claim, or its IPAddress has another parent. */
   async #recordedRivalOf(object: PlannedObject): Promise<string | undefined> {
-    const { volume, addresses = [] } = object.version.ties!
+    const { volume, addresses = [] } = object.version.bindings!
     for (const address of addresses) {
       const key = objectKey(this.#root, ResourceDirectory.addresses, '', address)
       const kv = await this.#calls.get(bytesOfKey(key))
-      const ties = kv && readObjectBindings(this.#root, ResourceDirectory.addresses, kv.value)
-      if (ties !== undefined && ties.service !== object.key) return `${textOf(key)} has another parent; delete it`
+      const bindings = kv && readObjectBindings(this.#root, ResourceDirectory.addresses, kv.value)
+      if (bindings !== undefined && bindings.service !== object.key)
+        return `${textOf(key)} has another parent; delete it`
     }
     if (volume === undefined) return undefined
     const kv = await this.#calls.get(bytesOfKey(volume))
     const planned = this.#planned.get(volume)
-    const ties =
-      kv === undefined ? planned?.version.ties : readObjectBindings(this.#root, ResourceDirectory.volumes, kv.value)
-    if (kv !== undefined && ties === undefined) this.#doubt([object], `${textOf(volume)} cannot be read`)
-    const { key = object.key, uid = '' } = ties?.claim ?? {}
+    const bindings =
+      kv === undefined ? planned?.version.bindings : readObjectBindings(this.#root, ResourceDirectory.volumes, kv.value)
+    if (kv !== undefined && bindings === undefined) this.#doubt([object], `${textOf(volume)} cannot be read`)
+    const { key = object.key, uid = '' } = bindings?.claim ?? {}
     const isOwn = key === object.key && (uid === '' || uid === object.version.uid)
     return isOwn
       ? undefined

@@ -83,7 +83,7 @@ export class NamespaceObjectSelector {
     const reasons = new Map<PlannedObject, string>()
     const users = new Map<Key, PlannedObject>()
     for (const object of all) {
-      const { volume, addresses = [] } = (!object.isOutside && object.version.ties) || {}
+      const { volume, addresses = [] } = (!object.isOutside && object.version.bindings) || {}
       if (volume !== undefined) users.set(volume, object)
       for (const address of addresses)
         users.set(objectKey(object.root, ResourceDirectory.addresses, '', address), object)
@@ -109,10 +109,10 @@ export class NamespaceObjectSelector {
     objects: ReadonlyMap<Key, PlannedObject>,
   ): Promise<string | undefined> {
     const { root, directory, deletedAt, version } = object
-    const { claim, service } = version.ties ?? {}
+    const { claim, service } = version.bindings ?? {}
     const reasonOf = (key: Key): string =>
       `it is the ${directory === ResourceDirectory.volumes ? 'volume' : 'address'} of ${printableKey(bytesOfKey(key))}`
-    if (version.ties === undefined) return user && reasonOf(user.key)
+    if (version.bindings === undefined) return user && reasonOf(user.key)
     if (claim?.namespace === this.#name) {
       const now = objects.has(claim.key) ? undefined : await this.#calls.get(bytesOfKey(claim.key))
       const found = now === undefined ? objects.get(claim.key)?.version : { uid: readMetadata(now.value)?.uid }

@@ -31,7 +31,7 @@ interface Present {
 
 export interface ObjectWriterParts {
   readonly calls: RetryingCalls
-  readonly kinds: OwnerKeyResolver
+  readonly ownerResolver: OwnerKeyResolver
   readonly plan: ObjectPlan
   readonly report: UndeleteReport
   /** Holds the values to write; undefined in a dry run. */
@@ -157,12 +157,12 @@ export class ObjectWriter {
 
   async #isUnusedAddress({ key, root, version }: PlannedObject): Promise<boolean> {
     const { calls, plan } = this.#parts
-    const service = version.ties?.service
+    const service = version.bindings?.service
     if (service === undefined) return false
     const address = key.slice(root.length + ResourceDirectory.addresses.length)
-    const lacksIt = (ties: ObjectBindings | undefined): boolean => ties?.addresses?.includes(address) === false
+    const lacksIt = (bindings: ObjectBindings | undefined): boolean => bindings?.addresses?.includes(address) === false
     const planned = plan.objects.get(service)
-    if (planned?.isRestored === true) return lacksIt(planned.version.ties)
+    if (planned?.isRestored === true) return lacksIt(planned.version.bindings)
     const now = await calls.get(bytesOfKey(service))
     return now === undefined || lacksIt(readObjectBindings(root, ResourceDirectory.services, now.value))
   }
@@ -174,7 +174,7 @@ export class ObjectWriter {
     { root, containerKeys, version }: PlannedObject,
     leader?: PlannedObject,
   ): Promise<string | undefined> {
-    const { kinds } = this.#parts
+    const { ownerResolver } = this.#parts
     for (const key of containerKeys) {
       const found = await this.#lookUp(key, leader)
       if (found === undefined) return `${printableKey(bytesOfKey(key))} does not exist; restore or create it`
@@ -185,9 +185,9 @@ export class ObjectWriter {
     // The garbage collector spares an object as long as one of its owners exists.
     for (const isExplored of [false, true]) {
       for (const owner of version.references) {
-        if (isExplored) await kinds.explore(root)
+        if (isExplored) await ownerResolver.explore(root)
         let state = 'does not exist; restore it too'
-        for (const key of kinds.keysOf(root, owner)) {
+        for (const key of ownerResolver.keysOf(root, owner)) {
           const found = await this.#lookUp(key, leader)
           if (found === undefined) continue
           if (!maybeSame(found.uid, owner.uid)) state = 'was replaced by another one with its name'
@@ -203,7 +203,7 @@ export class ObjectWriter {
   async #warningOf({ key, directory, deletedAt, markedAt, version }: PlannedObject): Promise<string | undefined> {
     if (directory === ResourceDirectory.namespaces && deletedAt === undefined && markedAt !== undefined)
       return `it was being deleted at that point, so contents may be missing; use --to-revision ${markedAt - 1} ${namespaceFlag(bytesOfKey(key))}`
-    const { volume } = version.ties ?? {}
+    const { volume } = version.bindings ?? {}
     if (volume === undefined || this.#parts.plan.objects.has(volume)) return version.warning
     const now = await this.#read(volume)
     if (now?.isDeleting === false) return version.warning
@@ -249,7 +249,7 @@ const maybeSame = (uid: string | undefined, other: string | undefined): boolean 
 
 /** Whether Kubernetes deletes an object and makes another at will. */
 const isReplaceable = ({ directory, version }: PlannedObject): boolean =>
-  version.ties?.service !== undefined || (REPLACEABLE.has(directory) && version.references.length > 0)
+  version.bindings?.service !== undefined || (REPLACEABLE.has(directory) && version.references.length > 0)
 
 /** Warns if a new volume claim has the deleted one's name. Unlike most recreated objects, it lacks the old data. */
 export const replacementWarning = (

@@ -38,7 +38,7 @@ interface Version {
   /** The value to write; undefined in a dry run. */
   readonly value: SpooledValue | undefined
   /** Node ports, addresses and volume bindings; undefined if this kind may have some, but the value is unreadable. */
-  readonly ties: ObjectBindings | undefined
+  readonly bindings: ObjectBindings | undefined
   readonly warning: string | undefined
 }
 
@@ -87,13 +87,13 @@ export async function valueBeforeDeletionBegan(
 export class ObjectPlan {
   readonly objects = new TextMap<Key, PlannedObject>()
   readonly #source: UndeleteSource
-  readonly #kinds: OwnerKeyResolver
+  readonly #ownerResolver: OwnerKeyResolver
   readonly #spool: Spool | undefined
 
   /** `spool` stores the values until they are written. A dry run has none. */
-  constructor(source: UndeleteSource, kinds: OwnerKeyResolver, spool: Spool | undefined) {
+  constructor(source: UndeleteSource, ownerResolver: OwnerKeyResolver, spool: Spool | undefined) {
     this.#source = source
-    this.#kinds = kinds
+    this.#ownerResolver = ownerResolver
     this.#spool = spool
   }
 
@@ -105,7 +105,7 @@ export class ObjectPlan {
       throw new CommandFailed(
         `more than ${OBJECTS_MAX} Kubernetes objects; choose fewer with --deleted-at or the prefix`,
       )
-    this.#kinds.learn(object)
+    this.#ownerResolver.learn(object)
     const key = keyOf(kv.key)
     const namespaces = namespace === '' ? NONE : [`${root}${ResourceDirectory.namespaces}${namespace}` as Key]
     this.objects.set(key, {
@@ -163,7 +163,7 @@ export class ObjectPlan {
   #link(object: PlannedObject): void {
     object.containers = object.containerKeys.flatMap((key) => this.objects.get(key) ?? NONE)
     object.owners = object.version.references.flatMap((owner) =>
-      this.#kinds
+      this.#ownerResolver
         .keysOf(object.root, owner)
         .flatMap((key) => this.objects.get(key) ?? NONE)
         .filter(({ version: { uid = owner.uid } }) => uid === owner.uid),
@@ -175,15 +175,15 @@ export class ObjectPlan {
     { root, directory, namespace }: StoredObject,
   ): Promise<Version> {
     const metadata = readMetadata(value)
-    const ties = readObjectBindings(root, directory, value)
+    const bindings = readObjectBindings(root, directory, value)
     const references: ObjectOwnerRef[] = metadata?.ownerReferences.map((owner) => ({ ...owner, namespace })) ?? []
     let warning =
       metadata === undefined
-        ? `it is ${whyUnreadable(value)}: its owners${ties ? '' : ', its conflicts'} and a mark for deletion cannot be seen`
+        ? `it is ${whyUnreadable(value)}: its owners${bindings ? '' : ', its conflicts'} and a mark for deletion cannot be seen`
         : undefined
     // Treat the claim as an owner: with the reclaim policy Delete, Kubernetes deletes a volume whose claim is gone.
-    if (ties?.isDeletedWithClaim === true) {
-      references.push({ apiVersion: 'v1', kind: 'PersistentVolumeClaim', ...ties.claim! })
+    if (bindings?.isDeletedWithClaim === true) {
+      references.push({ apiVersion: 'v1', kind: 'PersistentVolumeClaim', ...bindings.claim! })
       warning = 'its reclaim policy is Delete, so its storage may be gone'
     }
     return {
@@ -192,7 +192,7 @@ export class ObjectPlan {
       modRevision,
       valueBytes: value.length,
       value: await this.#spool?.put(value),
-      ties,
+      bindings,
       warning,
     }
   }

@@ -83,8 +83,8 @@ export const undelete = keyCommand('undelete', {
     const calls = new RetryingCalls(await KeyCommandClient.open(flags), report.notify)
     const onCompacted = compactionReporter(flags, report)
     const restore = (source: UndeleteSource): Promise<void> => {
-      const choice = namespace && new NamespaceObjectSelector(namespace.name, namespace.span, calls, source)
-      return new Restorer(flags, calls, source, report, choice).run(selection)
+      const selector = namespace && new NamespaceObjectSelector(namespace.name, namespace.span, calls, source)
+      return new Restorer(flags, calls, source, report, selector).run(selection)
     }
     try {
       if (archive !== undefined) await restore(archive)
@@ -180,12 +180,12 @@ class Restorer {
   readonly #calls: RetryingCalls
   readonly #source: UndeleteSource
   readonly #report: UndeleteReport
-  readonly #choice: NamespaceObjectSelector | undefined
+  readonly #selector: NamespaceObjectSelector | undefined
   readonly #applies: boolean
   readonly #keepsLeases: boolean
   readonly #dropsLeases: boolean
   readonly #spool: Spool | undefined
-  readonly #kinds: OwnerKeyResolver
+  readonly #ownerResolver: OwnerKeyResolver
   readonly #plan: ObjectPlan
 
   constructor(
@@ -193,34 +193,41 @@ class Restorer {
     calls: RetryingCalls,
     source: UndeleteSource,
     report: UndeleteReport,
-    choice: NamespaceObjectSelector | undefined,
+    selector: NamespaceObjectSelector | undefined,
   ) {
     this.#calls = calls
     this.#source = source
     this.#report = report
-    this.#choice = choice
+    this.#selector = selector
     this.#applies = flags.isOn('apply')
     this.#dropsLeases = flags.isOn('without-lease')
     this.#keepsLeases = this.#dropsLeases || flags.isOn('with-lease')
     this.#spool = this.#applies ? new Spool() : undefined
-    this.#kinds = new OwnerKeyResolver(calls)
-    this.#plan = new ObjectPlan(source, this.#kinds, this.#spool)
+    this.#ownerResolver = new OwnerKeyResolver(calls)
+    this.#plan = new ObjectPlan(source, this.#ownerResolver, this.#spool)
   }
 
   async run(selection: ChosenKeys): Promise<void> {
     const { deletions } = this.#source
-    const [calls, report, choice, plan, spool] = [this.#calls, this.#report, this.#choice, this.#plan, this.#spool]
+    const [calls, report, selector, plan, spool] = [this.#calls, this.#report, this.#selector, this.#plan, this.#spool]
     try {
       const step = report.begin('reading keys')
       for await (const batch of this.#source.keys)
-        await inBatches(batch, (former) => this.#take(former).then(() => step()), report.flush)
-      if (choice !== undefined) await plan.keepOutside(() => choice.belonging(plan.objects))
+        await inBatches(batch, (restorable) => this.#take(restorable).then(() => step()), report.flush)
+      if (selector !== undefined) await plan.keepOutside(() => selector.belonging(plan.objects))
       if (deletions !== undefined && (plan.objects.size > 0 || keyOf(selection.key).startsWith(KUBERNETES_ROOT)))
         await this.#reportTerminating(selection, deletions)
-      await new ObjectWriter({ calls, kinds: this.#kinds, plan, report, spool, dropsLeases: this.#dropsLeases }).run()
-      if (choice !== undefined && choice.unreadable > 0)
+      await new ObjectWriter({
+        calls,
+        ownerResolver: this.#ownerResolver,
+        plan,
+        report,
+        spool,
+        dropsLeases: this.#dropsLeases,
+      }).run()
+      if (selector !== undefined && selector.unreadable > 0)
         report.notify(
-          `Left out ${pluralText(choice.unreadable, 'object')} outside the namespace whose owners cannot be read.`,
+          `Left out ${pluralText(selector.unreadable, 'object')} outside the namespace whose owners cannot be read.`,
         )
     } finally {
       report.endProgress()
@@ -228,17 +235,17 @@ class Restorer {
     }
   }
 
-  async #take(former: RestorableKey): Promise<void> {
-    const { key, deletedAt } = former
+  async #take(restorable: RestorableKey): Promise<void> {
+    const { key, deletedAt } = restorable
     let verdict: Verdict | undefined
     // An object outside the namespace gets a line only if it turns out to belong to it.
-    let isListed = this.#choice?.mayContain(keyOf(key)) ?? true
+    let isListed = this.#selector?.mayContain(keyOf(key)) ?? true
     try {
-      const kv = await former.read()
+      const kv = await restorable.read()
       if (kv === undefined) verdict = { outcome: 'compacted' }
       else {
         const object = storedObjectOf(keyOf(key), kv.value)
-        const place = await this.#placeOf(former, object)
+        const place = await this.#placeOf(restorable, object)
         isListed = place === 'inside'
         if (place !== undefined) verdict = await this.#restoreOrPlan(kv, object, place, deletedAt)
         verdict &&= { ...verdict, valueBytes: kv.value.length }
@@ -255,8 +262,8 @@ class Restorer {
     { key, deletedAt }: Pick<UndeleteKeyResult, 'key' | 'deletedAt'>,
     object: StoredObject | undefined,
   ): Promise<NamespaceRelation | undefined> {
-    if (this.#choice === undefined) return 'inside'
-    return object && this.#choice.placeOf(keyOf(key), object, deletedAt)
+    if (this.#selector === undefined) return 'inside'
+    return object && this.#selector.placeOf(keyOf(key), object, deletedAt)
   }
 
   /**
@@ -301,7 +308,7 @@ class Restorer {
         ? { outcome: 'encrypted' }
         : { outcome: 'unreadable', reason: `it is ${whyUnreadable(last.value)}` }
     const { kv, markedAt } = await valueBeforeDeletionBegan(this.#source, last)
-    if (await this.#choice?.beganEarlier(root, markedAt, origin.deletedAt)) return { outcome: 'earlier' }
+    if (await this.#selector?.beganEarlier(root, markedAt, origin.deletedAt)) return { outcome: 'earlier' }
     if (kv === undefined) return { outcome: 'compacted' }
     await this.#plan.add(kv, object, { ...origin, markedAt })
     return undefined
@@ -314,7 +321,7 @@ class Restorer {
       step()
       const last = (await present.read())!
       const object = storedObjectOf(keyOf(last.key), last.value)
-      if (object?.metadata?.isDeleting !== true || this.#choice?.contains(keyOf(last.key), object) === false) return
+      if (object?.metadata?.isDeleting !== true || this.#selector?.contains(keyOf(last.key), object) === false) return
       const { kv, markedAt } = await valueBeforeDeletionBegan(this.#source, last)
       // `kv` is undefined if the deletion began before the last compaction, which is outside the searched history.
       const isChosen =

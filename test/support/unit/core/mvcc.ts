@@ -120,7 +120,7 @@ export function deleteRange(txn: WriteTxn, from: Key, end: Key | undefined): Key
 export const openStore = (
   backend: Backend,
   options: Partial<StoreOptions> = {},
-  restored?: IndexRebuilder,
+  rebuilder?: IndexRebuilder,
 ): Promise<Store> => {
   const defaults: StoreOptions = {
     clock: quickClock(),
@@ -129,7 +129,7 @@ export const openStore = (
       throw error
     },
   }
-  return Store.open(backend, { ...defaults, ...options }, restored)
+  return Store.open(backend, { ...defaults, ...options }, rebuilder)
 }
 
 /** Commits once, as the owner of a store does. */

@@ -67,7 +67,7 @@ export class OneLeader {
         },
       },
     }
-    return { ...common, own: new AutoMemberChanges(common) }
+    return { ...common, autoChanges: new AutoMemberChanges(common) }
   }
 
   #apply({ type, nodeId, context }: raftpb.ConfChange): Awaited<ReturnType<ConfigProposals['submit']>> {

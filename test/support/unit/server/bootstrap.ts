@@ -28,7 +28,7 @@ const found = {
   index: index(9),
   needsUpgrade: false,
   isSealed: false,
-  volume: NO_ROW_TOTALS,
+  rowTotals: NO_ROW_TOTALS,
 } as const
 
 export const STORES = {

@@ -326,13 +326,13 @@ export class Run {
       onLeasedKey: (name: Key, lease: LeaseId) => leases.set(name, lease),
       onFailure: this.#fail,
     }
-    const restore = new IndexRebuilder(backend, options)
-    if (random.chance(70)) await this.finish(restore.scan())
-    else receive(restore, this.rows.of('key'), random)
-    const store = await this.finish(openStore(backend, options, restore))
+    const rebuilder = new IndexRebuilder(backend, options)
+    if (random.chance(70)) await this.finish(rebuilder.scan())
+    else receive(rebuilder, this.rows.of('key'), random)
+    const store = await this.finish(openStore(backend, options, rebuilder))
     store.onCommit({ onTxn: (_revision, changes) => (this.published = changes) })
     this.store = store
-    this.log = restore.log
+    this.log = rebuilder.log
     check(store.revision === model.revision, `revision ${store.revision}, model ${model.revision}`)
     check(
       store.compactRevision === model.compactRevision,
@@ -359,16 +359,16 @@ export class Run {
 }
 
 /** Restores rows like a received store: in reused memory, in slices of any length. */
-function receive(restore: IndexRebuilder, rows: Row[], random: SeededRandom): void {
+function receive(rebuilder: IndexRebuilder, rows: Row[], random: SeededRandom): void {
   while (rows.length > 0) {
     const lent = rows
       .splice(0, random.below(6))
       .map(({ key, value }) => ({ key: Buffer.from(key), value: Buffer.from(value) }))
-    restore.add(lent)
+    rebuilder.add(lent)
     for (const { key, value } of lent) {
       key.fill(0xff)
       value.fill(0xff)
     }
   }
-  restore.end()
+  rebuilder.end()
 }
