@@ -9,7 +9,7 @@ t.test('decides anew which entries other members need before it removes segments
   const step = (name: string) => async () => void steps.push(name)
   const log = { release: step('release'), purge: step('purge') }
   const lifecycle = new Lifecycle(
-    { clock: new HandClock(), started: { log } } as unknown as MemberParts,
+    { clock: new HandClock(), openedLog: { log } } as unknown as MemberParts,
     { heartbeatMs: 100, segmentsMax: 5 } as unknown as MemberOptions,
     {
       apply: {},

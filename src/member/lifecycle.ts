@@ -57,10 +57,10 @@ export class Lifecycle {
     const { lag, leadership } = this.#loop.read
     const { space } = this.#loop.write
     const { driver } = this.#loop.consensus
-    const { clock, membership, started } = this.#parts
+    const { clock, membership, openedLog } = this.#parts
     cluster.version.verify()
     updatePeerConnections(this.#parts)
-    if (!started.isNew && this.#options.corruption.initialCheck) await cluster.checkBeforeServing()
+    if (!openedLog.isNew && this.#options.corruption.initialCheck) await cluster.checkBeforeServing()
     if (this.isClosing) return
     this.#ticks.open()
     this.#timers.push(
@@ -75,7 +75,7 @@ export class Lifecycle {
     driver.pump()
     // A single voter can elect itself at once, without an election timeout.
     const members = membership.members()
-    if (members.length === 1 && members[0]!.id === started.memberId) driver.campaign()
+    if (members.length === 1 && members[0]!.id === openedLog.memberId) driver.campaign()
     else if (this.#options.initialTickAdvance) {
       const tick = (): void => driver.tick()
       this.#timers.push(advanceTicks(this.#parts, this.#options.electionTicks, () => leadership.leader, tick))
@@ -93,7 +93,7 @@ export class Lifecycle {
   }
 
   #startUpkeep(): void {
-    const { clock, logger, store, alarms, membership, started, eventHistory } = this.#parts
+    const { clock, logger, store, alarms, membership, openedLog, eventHistory } = this.#parts
     const { leadership } = this.#loop.read
     const { proposer, noSpace, space } = this.#loop.write
     const { autoCompaction, autoDisarm, quotaBytes } = this.#options
@@ -101,7 +101,7 @@ export class Lifecycle {
     if (compactor !== undefined) this.#timers.push(compactor)
     if (!autoDisarm) return
     const disarming = startAutoDisarm({
-      self: started.memberId,
+      self: openedLog.memberId,
       clock,
       logger,
       eventHistory,
@@ -120,10 +120,10 @@ export class Lifecycle {
 
   /** See `Member.revokeExpiredLeases`. */
   revokeExpiredLeases(): boolean {
-    const { lessor, membership, network, started } = this.#parts
+    const { lessor, membership, network, openedLog } = this.#parts
     if (this.isClosing || !lessor.hasExpired(this.#loop.apply.leaseClock.nowMs())) return false
     const voters = membership.members().flatMap(({ id, isLearner }) => (isLearner ? [] : id))
-    const connected = countConnectedSince(network, Infinity, started.memberId, voters)
+    const connected = countConnectedSince(network, Infinity, openedLog.memberId, voters)
     if (connected < quorumOf(voters.length) && !this.#loop.consensus.driver.node.isAlone) return false
     this.#leaseKeeper.scan()
     return true
@@ -192,7 +192,7 @@ export class Lifecycle {
       () => undefined,
     )
     await committer.close()
-    await this.#parts.started.log.close()
+    await this.#parts.openedLog.log.close()
   }
 
   /** Syncs the store at shutdown. A failure loses nothing: the log still has all entries since the last sync. */
@@ -241,7 +241,7 @@ export class Lifecycle {
 
   /** Measures the lag of a learner, and of a joining member that is not in its own membership yet. */
   #measureLag(): void {
-    if (this.#parts.membership.get(this.#parts.started.memberId)?.isLearner !== false) this.#loop.read.lag?.measure()
+    if (this.#parts.membership.get(this.#parts.openedLog.memberId)?.isLearner !== false) this.#loop.read.lag?.measure()
   }
 
   #housekeep(): void {
@@ -270,7 +270,7 @@ export class Lifecycle {
    * `--max-wals=0` all segments stay.
    */
   async shortenLog(): Promise<void> {
-    const { log } = this.#parts.started
+    const { log } = this.#parts.openedLog
     await this.#loop.snapshot.logSnapshots.take()
     await log.release(this.#loop.snapshot.logSnapshots.lastIndex)
     await this.#purging
@@ -281,7 +281,7 @@ export class Lifecycle {
   #purge(segmentsMax = this.#options.segmentsMax): void {
     const { snapshotsMax } = this.#options
     this.#loop.consensus.storedLog.keep()
-    this.#purging ??= this.#parts.started.log
+    this.#purging ??= this.#parts.openedLog.log
       .purge(segmentsMax, snapshotsMax)
       .catch((error: unknown) => this.#parts.logger.error('failed to purge files', { error }))
       .finally(() => (this.#purging = undefined))

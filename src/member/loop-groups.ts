@@ -151,7 +151,7 @@ export function buildConsensusGroup(
   observer: RaftObserver,
   unreadableIndex: (id: MemberId) => Index,
 ) {
-  const { store, membership, started, network, clock, logger, eventHistory } = parts
+  const { store, membership, openedLog, network, clock, logger, eventHistory } = parts
   const { heartbeatMs, electionTicks, quotaBytes } = options
   const storedLog = new StoredLog({
     clock,
@@ -159,9 +159,9 @@ export function buildConsensusGroup(
     store,
     membership,
     network,
-    log: started.log,
+    log: openedLog.log,
     catchUpEntries: options.snapshot.catchUpEntries,
-    startIndex: started.recovered.snapshot?.index ?? NO_INDEX,
+    startIndex: openedLog.recovered.snapshot?.index ?? NO_INDEX,
     driver: () => later.consensus.driver,
     snapshotIndex: () => later.snapshot.peerSnapshots.heldIndex,
     spaceFor: () => later.write.space?.keepsLogFor ?? 'all',
@@ -210,7 +210,7 @@ export function buildConsensusGroup(
   })
   const { witnessStore, tickets, random } = parts
   const requests =
-    witnessStore && new WitnessRequests({ self: node.id, store: witnessStore, tickets, log: started.log, random })
+    witnessStore && new WitnessRequests({ self: node.id, store: witnessStore, tickets, log: openedLog.log, random })
   const witness =
     requests &&
     new WitnessReport({
@@ -227,7 +227,7 @@ export function buildConsensusGroup(
     node,
     pace,
     disk: diskWatch,
-    log: started.log,
+    log: openedLog.log,
     peers: network,
     clock,
     logger,
@@ -247,7 +247,7 @@ export function buildReadGroup(
   { driver }: ConsensusGroup,
 ) {
   const { clock } = parts
-  const { memberId: self } = parts.started
+  const { memberId: self } = parts.openedLog
   const { heartbeatMs } = options
   const barrier = new ReadBarrier({
     clock,
@@ -288,7 +288,7 @@ export function buildWriteGroup(
 ) {
   const { store, alarms, membership, authStore, rows, backend } = parts
   const { network, clock, random, logger, observers, eventHistory } = parts
-  const { memberId: self } = parts.started
+  const { memberId: self } = parts.openedLog
   const { heartbeatMs, electionTicks, quotaBytes } = options
   const committer = new BackendCommitter({
     store,
@@ -364,8 +364,8 @@ export function buildSnapshotGroup(
   onInstalled: (point: AppliedPoint) => void,
 ) {
   const { store, lessor, alarms, membership, authStore, rows, backend } = parts
-  const { started, network, clock, logger, eventHistory, planDatabaseFile: planFile } = parts
-  const { clusterId } = started
+  const { openedLog, network, clock, logger, eventHistory, planDatabaseFile: planFile } = parts
+  const { clusterId } = openedLog
   const snapshots = new PeerSnapshots({
     clock,
     logger,
@@ -383,7 +383,7 @@ export function buildSnapshotGroup(
   const catchUpReport = new CatchUpReport({ driver, catchUp, snapshots, membership, network, eventHistory })
   const retention = startRetention(parts, options.snapshot.catchUpEntries, options.memory)
   const logSnapshots = new LogSnapshots({
-    self: started.memberId,
+    self: openedLog.memberId,
     logger,
     committer,
     backend,
@@ -391,10 +391,10 @@ export function buildSnapshotGroup(
     storedLog,
     describe,
     onFatal,
-    log: started.log,
+    log: openedLog.log,
     policy: options.snapshot,
     unlentBytes: options.memory.unlentLogBytes,
-    lastIndex: started.recovered.snapshot?.index ?? NO_INDEX,
+    lastIndex: openedLog.recovered.snapshot?.index ?? NO_INDEX,
     bytesSinceLast: retention.bytes,
   })
   const duration = metrics.backendSnapshotSeconds
@@ -409,8 +409,8 @@ export function buildCluster(
   { barrier, leadership, appliedWaits }: ReadGroup,
   { committer, causes, proposer }: WriteGroup,
 ): Cluster {
-  const { store, membership, rows, backend, started, network, clock, logger, eventHistory } = parts
-  const { memberId: self, clusterId } = started
+  const { store, membership, rows, backend, openedLog, network, clock, logger, eventHistory } = parts
+  const { memberId: self, clusterId } = openedLog
   return new Cluster(options, {
     membership,
     authStore: parts.authStore,
@@ -431,7 +431,7 @@ export function buildCluster(
     appliedWaits,
     clusterId,
     metrics: parts.metrics,
-    recovered: started.recovered,
+    recovered: openedLog.recovered,
     versionMark: parts.versionMark,
     clusterFacts: parts.clusterFacts,
     eventHistory,

@@ -84,7 +84,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
     this.#parts = parts
     this.#options = options
     this.#observers = parts.observers
-    this.ids = new RequestIds(parts.started.memberId, parts.clock.wallMs())
+    this.ids = new RequestIds(parts.openedLog.memberId, parts.clock.wallMs())
     this.metrics = memberMetrics(parts.metrics)
     const onFatal = (error: Error): void => this.onFatal(error)
     const inputs: GroupInputs = { parts, options, host, later: this, ids: this.ids, metrics: this.metrics, onFatal }
@@ -131,7 +131,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
     const before = this.read.leadership.leader
     const { isOther, lost } = this.read.leadership.change(leader, clock.monotonicMs())
     if (leader !== NO_MEMBER && leader !== before) {
-      logger.info(`raft.node: ${hexId(this.#parts.started.memberId)} elected leader ${hexId(leader)} at term ${term}`)
+      logger.info(`raft.node: ${hexId(this.#parts.openedLog.memberId)} elected leader ${hexId(leader)} at term ${term}`)
       this.metrics.leaderChanges.inc()
     }
     this.consensus.placement.onLeadership(leader, term)

@@ -113,7 +113,7 @@ export interface StateView {
 type StoreFigure = 'revision' | 'compactRevision' | 'liveKeys' | 'counts'
 
 export interface MemberParts extends LoadedState {
-  readonly started: OpenedMemberLog
+  readonly openedLog: OpenedMemberLog
   readonly backend: Backend
   /** Connections to the other members. Owned by the caller, who passes their messages to `Member.receiver`. */
   readonly network: PeerNetwork<raftpb.Message>

@@ -154,11 +154,11 @@ export class Member implements MemberApi {
   }
 
   get id(): MemberId {
-    return this.#parts.started.memberId
+    return this.#parts.openedLog.memberId
   }
 
   get clusterId(): ClusterId {
-    return this.#parts.started.clusterId
+    return this.#parts.openedLog.clusterId
   }
 
   get leader(): MemberId {

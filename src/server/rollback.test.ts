@@ -19,7 +19,7 @@ for (const [name, clusterVersion, others, files, keep] of CASES) {
     const kindOf = (id: MemberId): Other | undefined => others[Number(id) - 2]
     const members = [0, ...others].map((_, i) => ({ id: memberId(BigInt(i + 1)) }))
     const parts = {
-      started: { memberId: members[0]!.id },
+      openedLog: { memberId: members[0]!.id },
       state: { membership: { clusterVersion, members: () => members } },
       network: {
         isEtcd: (id: MemberId) => kindOf(id) === 'etcd',

@@ -12,7 +12,7 @@ export interface RollbackParts {
   /** Disk space of the data directory; undefined for an in-memory member. */
   readonly space: Pick<DiskSpace, 'keptFreeBytes' | 'isReplaced'> | undefined
   readonly backend: Backend
-  readonly started: Pick<OpenedMemberLog, 'memberId' | 'log' | 'recovered'>
+  readonly openedLog: Pick<OpenedMemberLog, 'memberId' | 'log' | 'recovered'>
   readonly state: Pick<LoadedState, 'membership'>
   readonly network: Pick<PeerNetwork<never>, 'isEtcd' | 'activeSinceMs'>
 }
@@ -53,7 +53,7 @@ export async function openKeptDatabase(
       // store.
       isReplaced: async () => (await space.isReplaced()) || !(await hasStore(fs, memberDir)),
     },
-    parts.started,
+    parts.openedLog,
   )
   const help = 'Age of the state in member/snap/db: 0 while it is the current one, +Inf without the file.'
   metrics.gaugeFrom('quorate_etcd_database_age_seconds', help, () => database.ageMs / 1000)
@@ -71,10 +71,10 @@ async function hasStore(fs: FileSystem, memberDir: string): Promise<boolean> {
 export async function decideOnEtcdDatabase(
   fs: Pick<FileSystem, 'list'>,
   memberDir: string,
-  { started, state: { membership }, network }: Omit<RollbackParts, 'backend' | 'space'>,
+  { openedLog, state: { membership }, network }: Omit<RollbackParts, 'backend' | 'space'>,
 ): Promise<KeepDecision | undefined> {
   const open = (reason: string): KeepDecision => ({ keep: true, reason })
-  const others = membership.members().filter(({ id }) => id !== started.memberId)
+  const others = membership.members().filter(({ id }) => id !== openedLog.memberId)
   if (others.some(({ id }) => network.isEtcd(id))) return open('other members run etcd')
   const { clusterVersion: version = '0.0.0' } = membership
   const isAgreed = !isLowerVersion(version, OLDEST_ETCD)

@@ -48,8 +48,8 @@ const prepare = async (fs: SimFileSystem): Promise<void> => {
 const force = async (fs: SimFileSystem): Promise<void> => {
   const { wal, recovered } = await openWal(fs, WAL, SNAP, OPTIONS)
   const nothing = { applied: { index: index(0), term: term(0) }, membership: new Membership(new RowBuffer(), 1) }
-  const started = withoutInterruptedForce({ ...IDS, log: wal, recovered, isNew: false, remotes: [] }, index(0))
-  await forceNewCluster(started, nothing, silentLogger)
+  const openedLog = withoutInterruptedForce({ ...IDS, log: wal, recovered, isNew: false, remotes: [] }, index(0))
+  await forceNewCluster(openedLog, nothing, silentLogger)
   await wal.close()
 }
 

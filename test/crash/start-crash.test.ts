@@ -129,9 +129,9 @@ class Machine {
       initialRestore: undefined,
     }
     try {
-      const { state, started } = await bootstrap(config, env, parts, resources)
+      const { state, openedLog } = await bootstrap(config, env, parts, resources)
       const { hash } = (await state.store.hashKv(0)) as { hash: number }
-      const { memberId, recovered } = started
+      const { memberId, recovered } = openedLog
       return `member ${memberId}, applied ${state.applied.index}, hash ${hash}, ${recovered.entries.length} entries`
     } finally {
       await resources.close()

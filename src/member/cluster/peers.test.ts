@@ -22,8 +22,8 @@ t.test('connects to every other member, and to the remotes of a joining member',
     { id: id(3), urls: ['http://remote:1'] },
     { id: id(4), urls: ['http://gone:1'] },
   ]
-  const started = { memberId: id(1), remotes } as unknown as MemberParts['started']
-  updatePeerConnections({ membership: membershipOf([1, 2], [4]), network, started })
+  const openedLog = { memberId: id(1), remotes } as unknown as MemberParts['openedLog']
+  updatePeerConnections({ membership: membershipOf([1, 2], [4]), network, openedLog })
   t.same(network.peers, [
     { id: 2n, urls: ['http://m2:1'] },
     { id: 3n, urls: ['http://remote:1'] },

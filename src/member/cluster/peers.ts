@@ -12,18 +12,18 @@ const ADVANCE_LEFT_TICKS = 2
 interface Reach {
   readonly membership: Pick<Membership, 'members' | 'isRemoved' | 'removedIds'>
   readonly network: Pick<PeerNetwork<never>, 'setPeers' | 'activeSinceMs'>
-  readonly started: Pick<OpenedMemberLog, 'memberId' | 'remotes'>
+  readonly openedLog: Pick<OpenedMemberLog, 'memberId' | 'remotes'>
 }
 
 /**
  * Connects to all other members. A joining member also connects to the remotes given at its start, which its log may
  * not contain yet.
  */
-export function updatePeerConnections({ membership, network, started }: Reach): void {
+export function updatePeerConnections({ membership, network, openedLog }: Reach): void {
   const peers = new Map<MemberId, PeerEndpoint>()
-  for (const peer of started.remotes) if (!membership.isRemoved(peer.id)) peers.set(peer.id, peer)
+  for (const peer of openedLog.remotes) if (!membership.isRemoved(peer.id)) peers.set(peer.id, peer)
   for (const { id, peerUrls } of membership.members()) peers.set(id, { id, urls: peerUrls })
-  peers.delete(started.memberId)
+  peers.delete(openedLog.memberId)
   network.setPeers([...peers.values()], membership.removedIds())
 }
 

@@ -52,7 +52,7 @@ const inflightBytesMax = ({ proposalBytes }: LogMemory): number =>
   Math.min(DEFAULT_LIMITS.maxInflightBytes, Math.ceil(proposalBytes / 3))
 
 interface Recovered {
-  readonly started: OpenedMemberLog
+  readonly openedLog: OpenedMemberLog
   readonly applied: AppliedPoint
 }
 
@@ -65,7 +65,7 @@ interface NodeParts extends Recovered {
 
 /** Creates the Raft node. It starts at the backend's applied index, with the membership as of that index. */
 export function startNode(
-  { started, applied, membership, random, witnessStore, tickets }: NodeParts,
+  { openedLog, applied, membership, random, witnessStore, tickets }: NodeParts,
   options: {
     readonly heartbeatMs: number
     readonly electionTicks: number
@@ -78,10 +78,10 @@ export function startNode(
     'entrySource' | 'snapshotSource' | 'unreadableIndex' | 'isReachable' | 'rankOf' | 'isSlow' | 'successor' | 'tracer'
   >,
 ): RawNode {
-  const { recovered } = started
+  const { recovered } = openedLog
   return new RawNode(
     {
-      id: started.memberId,
+      id: openedLog.memberId,
       electionTicks: options.electionTicks,
       heartbeatTicks: 1,
       preVote: options.preVote,
@@ -94,7 +94,7 @@ export function startNode(
       isReadReplica: options.readReplica !== undefined,
       random,
       witness: witnessStore && {
-        clusterId: started.clusterId,
+        clusterId: openedLog.clusterId,
         pollTicks: Math.ceil(WITNESS_POLL_MS / options.heartbeatMs),
         timeoutTicks: Math.ceil(WITNESS_TIMEOUT_MS / options.heartbeatMs),
       },
@@ -106,17 +106,17 @@ export function startNode(
       entries: recovered.entries,
       applied: applied.index,
       confState: confStateOf(membership),
-      ticket: tickets?.bytes && decodeTicket(started.memberId, tickets.bytes),
+      ticket: tickets?.bytes && decodeTicket(openedLog.memberId, tickets.bytes),
     },
   )
 }
 
 export function startRetention(
-  { started, applied }: Recovered,
+  { openedLog, applied }: Recovered,
   catchUpEntries = Infinity,
   memory: LogMemory,
 ): LogRetention {
-  const { recovered } = started
+  const { recovered } = openedLog
   const retention = new LogRetention({
     entriesMax: catchUpEntries,
     bytesMax: Math.min(TAIL_BYTES, memory.logBytes),

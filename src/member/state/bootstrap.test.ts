@@ -48,12 +48,12 @@ t.test('peer URLs are sorted, and names do not affect the id', async (t) => {
 
 t.test('a new log begins with one committed AddNode entry per member, in term 1', async (t) => {
   const provider = new MemoryLogProvider()
-  const started = await startLog(provider, newCluster(THREE, 'b', 'tok-x'))
-  t.equal(started.isNew, true)
-  t.same([started.memberId, started.clusterId], [IDS[1], 0x1b23b52218c69885n])
+  const openedLog = await startLog(provider, newCluster(THREE, 'b', 'tok-x'))
+  t.equal(openedLog.isNew, true)
+  t.same([openedLog.memberId, openedLog.clusterId], [IDS[1], 0x1b23b52218c69885n])
   t.same(provider.ids, { memberId: IDS[1], clusterId: 0x1b23b52218c69885n })
   t.same(provider.log!.hardState, { term: 1, vote: 0n, commit: 3 })
-  t.same(started.recovered.entries, provider.log!.entries)
+  t.same(openedLog.recovered.entries, provider.log!.entries)
   for (const [i, entry] of provider.log!.entries.entries()) {
     matches(t, entry, { index: i + 1, term: 1, type: raftpb.EntryType.EntryConfChange })
     t.same(entry.data.subarray(0, 3), [0x10, 0, 0x18], 'no id: etcd 3.7 writes the same bytes')
@@ -112,9 +112,9 @@ t.test('a joining member begins with an empty log of the existing cluster', asyn
   const provider = new MemoryLogProvider()
   const remotes = [{ id: 7n as MemberId, urls: ['http://r:1'] }]
   const join: FirstStart = { kind: 'join', memberId: 9n as MemberId, clusterId: 5n as ClusterId, remotes }
-  const started = await startLog(provider, join)
-  matches(t, started, { memberId: 9n, clusterId: 5n, isNew: true, remotes })
-  t.same([started.recovered.entries, started.recovered.hardState.commit], [[], 0])
+  const openedLog = await startLog(provider, join)
+  matches(t, openedLog, { memberId: 9n, clusterId: 5n, isNew: true, remotes })
+  t.same([openedLog.recovered.entries, openedLog.recovered.hardState.commit], [[], 0])
   t.same(provider.log!.entries, [])
   const again = await startLog(provider, join)
   matches(t, again, { memberId: 9n, clusterId: 5n, isNew: false, remotes }, 'and again, before anything arrived')

@@ -37,7 +37,7 @@ const force = async (members: ReturnType<typeof member>[], entries: readonly Log
   for (const each of members) membership.add(each)
   const hardState = { term: term(4), vote: OWN, commit: index(commit) }
   const recovered = { memberId: OWN, clusterId: 9n as ClusterId, hardState, snapshot: undefined, entries }
-  const started: OpenedMemberLog = {
+  const openedLog: OpenedMemberLog = {
     memberId: OWN,
     clusterId: 9n as ClusterId,
     log,
@@ -46,14 +46,14 @@ const force = async (members: ReturnType<typeof member>[], entries: readonly Log
     remotes: [],
   }
   const applied = { index: index(5), term: term(3) }
-  const forced = await forceNewCluster(started, { applied, membership }, silentLogger)
+  const forced = await forceNewCluster(openedLog, { applied, membership }, silentLogger)
   const changes = forced.recovered.entries.slice(entries.length === 0 ? 0 : -log.entries.length).map((entry) => {
     if (entry.type === 0) return `${entry.index} empty`
     const { type, nodeId, context } = raftpb.ConfChangeCodec.decode(entry.data)
     const isPromotion = Buffer.from(context).includes('"isPromote":true')
     return `${entry.index} ${['add', 'remove'][type]} ${nodeId}${isPromotion ? ' promoted' : ''}`
   })
-  return { log, forced, changes, same: forced === started }
+  return { log, forced, changes, same: forced === openedLog }
 }
 
 const six = [1, 2, 3, 4, 5, 6].map(normal)

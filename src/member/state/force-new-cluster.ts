@@ -22,11 +22,11 @@ class CannotStandAlone extends Error {
  * @throws CannotStandAlone
  */
 export async function forceNewCluster(
-  started: OpenedMemberLog,
+  openedLog: OpenedMemberLog,
   { applied, membership }: Pick<LoadedState, 'applied' | 'membership'>,
   logger: Logger,
 ): Promise<OpenedMemberLog> {
-  const { memberId, clusterId, log, recovered } = started
+  const { memberId, clusterId, log, recovered } = openedLog
   const commit = recoveredCommit(recovered, applied.index)
   // Start a new term, as after an election: the old leader may have sent another entry with its term and the same
   // index. Differs: etcd stays in the old term.
@@ -48,11 +48,11 @@ export async function forceNewCluster(
   })
   const entries = [...kept.filter((entry) => entry.term === ownTerm), ...entriesAfter(last, ownTerm, changes)]
   // A cluster of one commits its whole log by itself.
-  if (entries.length === 0) return started
+  if (entries.length === 0) return openedLog
   const hardState: LogHardState = { term: ownTerm, vote: memberId, commit: entries.at(-1)!.index }
   await log.append(hardState, entries)
   const before = kept.filter((entry) => entry.index < entries[0]!.index)
-  return { ...started, recovered: { ...recovered, hardState, entries: [...before, ...entries] } }
+  return { ...openedLog, recovered: { ...recovered, hardState, entries: [...before, ...entries] } }
 }
 
 /**
@@ -61,14 +61,14 @@ export async function forceNewCluster(
  * cluster that still runs. They are recognized by their missing request id and a term above that of the hard state. No
  * entry of such a term was ever acknowledged, so dropping them is safe.
  */
-export function withoutInterruptedForce(started: OpenedMemberLog, applied: Index): OpenedMemberLog {
-  const { recovered } = started
+export function withoutInterruptedForce(openedLog: OpenedMemberLog, applied: Index): OpenedMemberLog {
+  const { recovered } = openedLog
   const first = recovered.entries.find(
     (entry) => entry.index > applied && entry.term > recovered.hardState.term && changeIn(entry)?.id === 0n,
   )
-  if (first === undefined) return started
+  if (first === undefined) return openedLog
   const entries = recovered.entries.filter((entry) => entry.index < first.index)
-  return { ...started, recovered: { ...recovered, entries } }
+  return { ...openedLog, recovered: { ...recovered, entries } }
 }
 
 const changeIn = ({ type, data }: LogEntry): raftpb.ConfChange | undefined =>

@@ -42,7 +42,7 @@ export interface OpenData {
   readonly store: OpenStore
   readonly backend: SwitchedBackend
   readonly state: LoadedState
-  readonly started: OpenedMemberLog
+  readonly openedLog: OpenedMemberLog
 }
 
 export interface OpenParts {
@@ -73,12 +73,12 @@ export async function openData(
   const backend = resources.use(new SwitchedBackend(opened.backend))
   report.step('bootstrapping cluster')
   report.step('bootstrapping storage')
-  const started = await startLog(dataDir.log(await logStartMax(dataDir.stores, opened), origin), start)
+  const openedLog = await startLog(dataDir.log(await logStartMax(dataDir.stores, opened), origin), start)
   // The member closes the log when it stops. Register the log here too, in case the start fails before the member
   // exists.
-  resources.use(started.log)
+  resources.use(openedLog.log)
   report.step('bootstrapping raft')
-  const store = await catchUpStore(stores, opened, started.recovered.snapshot)
+  const store = await catchUpStore(stores, opened, openedLog.recovered.snapshot)
   backend.switchTo(store.backend)
   invariant(
     receivedPointOf(store.backend) === undefined,
@@ -89,21 +89,21 @@ export async function openData(
   const state = await loadState(store.backend, { ...loadOptions(config, env, onRows), metrics: env.metrics }, rebuilder)
   indexes.use(rebuilder, state.lessor)
   resources.use(state.store)
-  checkRecovered(started, state)
+  checkRecovered(openedLog, state)
   // Record in the store which log it belongs to (storage/store-mark.ts), before any entry is applied to it.
   await dataDir.stores.sync(store.directory)
   // The store's applied index may be ahead of the commit index in the WAL, so raise the commit index. Otherwise the
   // next start would reject a Raft snapshot at the applied index as uncommitted, although older entries may be gone by
   // then.
-  const { hardState } = started.recovered
+  const { hardState } = openedLog.recovered
   if (state.applied.index > hardState.commit)
-    await started.log.append({ ...hardState, commit: state.applied.index }, [])
-  const whole = withoutInterruptedForce(started, state.applied.index)
-  const isForced = config.forceNewCluster && !started.isNew
-  if (isForced && witnessStore !== undefined) await takeWitnessFromPartner(witnessStore, started.clusterId, env)
+    await openedLog.log.append({ ...hardState, commit: state.applied.index }, [])
+  const whole = withoutInterruptedForce(openedLog, state.applied.index)
+  const isForced = config.forceNewCluster && !openedLog.isNew
+  if (isForced && witnessStore !== undefined) await takeWitnessFromPartner(witnessStore, openedLog.clusterId, env)
   // Without the witness, Raft would store a change of voters and keep the ticket. So would forcing a new cluster.
   if (dataDir.isOnDisk && (isForced || witnessStore === undefined)) await eraseTicket(dataDir.fs, config.snapDir)
-  return { store, backend, state, started: isForced ? await forceNewCluster(whole, state, env.logger) : whole }
+  return { store, backend, state, openedLog: isForced ? await forceNewCluster(whole, state, env.logger) : whole }
 }
 
 /** Returns a function that loads the state of a received snapshot. Pass the same `onRows` as to `openData`. */

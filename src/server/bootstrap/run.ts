@@ -188,7 +188,7 @@ async function open(
   if (order !== undefined) await dataDir.change({ kind: 'record order', name: order }, survey)
   else if (config.flags['quorate-force-once'] !== '')
     env.logger.info('the order to force a new cluster is done', { id: config.flags['quorate-force-once'] })
-  await formation?.settle(data.started)
+  await formation?.settle(data.openedLog)
   await dataDir.watchKeys(resources)
   await dataDir.closeToOthers()
   report.step('bootstrap successfully')

@@ -136,13 +136,13 @@ export class KeptDatabase {
   /** Takes over an open log before anything is written to it, and removes a file that is unwanted or too old for it. */
   static async open(
     parts: KeptDatabaseParts,
-    started: Pick<OpenedMemberLog, 'log' | 'recovered'>,
+    openedLog: Pick<OpenedMemberLog, 'log' | 'recovered'>,
   ): Promise<KeptDatabase> {
-    const database = new KeptDatabase(parts, started.log, started.recovered)
+    const database = new KeptDatabase(parts, openedLog.log, openedLog.recovered)
     try {
-      await database.#open(started.recovered)
+      await database.#open(openedLog.recovered)
     } catch (error) {
-      await started.log.close()
+      await openedLog.log.close()
       throw error
     }
     return database

@@ -96,7 +96,7 @@ export class ClusterChoice {
     const around = { dataDir, report, indexes, onRows, httpGet: this.#httpGet, witnessStore }
     const data = await bootstrap(config, env, { ...parts, ...around }, resources)
     await dataDir.space?.hold([config.memberDir, config.snapDir, config.walDir])
-    await this.known.adopt(data.started)
+    await this.known.adopt(data.openedLog)
     return data
   }
 

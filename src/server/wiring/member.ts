@@ -146,7 +146,7 @@ export class MemberWiring {
     owner: MemberOwner,
   ): Promise<MemberWiring> {
     const { config, env, dataDir, dial, tracing, resources } = context
-    const { backend, started, state } = data
+    const { backend, openedLog, state } = data
     const network = createNetwork(config, env, data, dial, tracing, {
       origin: dataDir.origin,
       hasServed: (id) => wiring.member.cluster.servedVoters.has(id),
@@ -155,7 +155,7 @@ export class MemberWiring {
     const versionMark = await dataDir.openVersionMark()
     const hasTickets = context.witnessStore !== undefined && dataDir.isOnDisk
     const tickets = hasTickets ? await openTicketFile(dataDir.fs, config.snapDir) : undefined
-    const parts = { space: dataDir.space, backend, started, state, network }
+    const parts = { space: dataDir.space, backend, openedLog, state, network }
     const keptDatabase = resources.use(await openKeptDatabase(config, env, parts))
     const wiring: MemberWiring = new MemberWiring(
       context,
@@ -204,15 +204,15 @@ export class MemberWiring {
   async open(): Promise<void> {
     const { env, dataDir, report } = this.#context
     const { member } = this
-    const { started } = this.#data
+    const { openedLog } = this.#data
     const { choice, keptDatabase } = this.#opened
     keptDatabase?.start(member)
-    report.bootstrapped(started, member)
+    report.bootstrapped(openedLog, member)
     if (dataDir.isOnDisk) report.purging()
     this.#watchMemoryAndDisk()
     // Drop the recovered entries. Raft has its own list and frees them once applied, which this reference would
     // prevent.
-    Object.assign(started.recovered, { entries: [] })
+    Object.assign(openedLog.recovered, { entries: [] })
     this.#connect(this.#servePeerPort())
     await choice.openMember(member)
     if (keptDatabase !== undefined && !member.isClosing) await untilAborted(env.signal, keptDatabase.firstFile())
@@ -220,12 +220,12 @@ export class MemberWiring {
 
   #watchMemoryAndDisk(): void {
     const { config, env, dataDir, indexes, resources } = this.#context
-    const { backend, started } = this.#data
+    const { backend, openedLog } = this.#data
     meterMember(env.memory, this.member, this.#opened.network)
     releaseUnused(env, indexes, resources)
     if (dataDir.space === undefined) return
     resources.defer(gatherDiskMetrics(config, env, dataDir.space))
-    this.#missingFiles = resources.use(new MissingFiles(config, env, dataDir.space, { backend, log: started.log }))
+    this.#missingFiles = resources.use(new MissingFiles(config, env, dataDir.space, { backend, log: openedLog.log }))
     this.#missingFiles.open()
   }
 
@@ -286,7 +286,7 @@ export class MemberWiring {
     const httpGet = peerHttpGetter(config, env, dial)
     const urlsOf = (id: MemberId): readonly string[] =>
       member.state.membership.get(id)?.peerUrls ??
-      this.#data.started.remotes.find((remote) => remote.id === id)?.urls ??
+      this.#data.openedLog.remotes.find((remote) => remote.id === id)?.urls ??
       otherPeerUrls([], config)
     const check = (this.#lostDisk = new LostDiskCheck({
       self: member.id,
@@ -306,7 +306,7 @@ export class MemberWiring {
    * restored, this member exits before it can elect a leader with other empty members.
    */
   #onOtherOrigin(id: MemberId, origin: Origin, hasServed: boolean): void {
-    const isJoining = this.#data.started.recovered.hardState.commit === 0
+    const isJoining = this.#data.openedLog.recovered.hardState.commit === 0
     if (this.#context.dataDir.origin !== 'empty' || isJoining) return
     if (id !== this.member.id && this.#hasAlwaysBeenAlone()) return this.#stayDown()
     const text = `different origins: this member began empty, but member ${hexId(id)} ${originText(origin)}; ${ORIGIN_REMEDY}`
@@ -317,7 +317,7 @@ export class MemberWiring {
     const { membership } = this.member.state
     if (this.#owner.isServing) return membership.members().length === 1 && membership.removedIds().length === 0
     // During the start, the member list may not be fully replayed. Use the log: a new one has an entry for each member.
-    return this.#context.dataDir.wasBlank && this.#data.started.recovered.hardState.commit === 1
+    return this.#context.dataDir.wasBlank && this.#data.openedLog.recovered.hardState.commit === 1
   }
 
   #stayDown(): void {
@@ -331,7 +331,7 @@ export class MemberWiring {
 
   #createMember(applyWatch: ApplyTimer): Member {
     const { config, env, dataDir, eventHistory, indexes, tracing, audit, limits, resources } = this.#context
-    const { store: opened, backend, state, started } = this.#data
+    const { store: opened, backend, state, openedLog } = this.#data
     const { applied, rows, store, lessor, alarms, membership, authStore } = state
     const { clock, random, busyPoll, logger, metrics } = env
     const { stores: directories, receiveDatabase, space: disk } = dataDir
@@ -341,8 +341,8 @@ export class MemberWiring {
       disk && new SnapshotSpace(clock, config.memberDir, (enough) => disk.data.spareBytes('snapshot', enough))
     const observers = [
       applyWatch,
-      tracing?.observe(started.memberId, (request) => network.sendTraced(request)),
-      audit?.observe({ store, authStore, membership, started, clock }),
+      tracing?.observe(openedLog.memberId, (request) => network.sendTraced(request)),
+      audit?.observe({ store, authStore, membership, openedLog, clock }),
     ].filter((observer) => observer !== undefined)
     resources.use(limits)?.open(store, eventHistory)
     const parts: MemberParts = {
@@ -371,7 +371,7 @@ export class MemberWiring {
         onReceived: keptDatabase?.onReceived,
         onDropped: keptDatabase?.onDropped,
       },
-      started: { ...started, log: keptDatabase?.log ?? started.log },
+      openedLog: { ...openedLog, log: keptDatabase?.log ?? openedLog.log },
       eventHistory,
       observers,
       disk,

@@ -51,15 +51,15 @@ export function createNetwork(
   config: ServerConfig,
   env: ServerEnvironment,
   {
-    started,
+    openedLog,
     state,
-  }: { readonly started: OpenedMemberLog; readonly state: Pick<LoadedState, 'authStore' | 'membership'> },
+  }: { readonly openedLog: OpenedMemberLog; readonly state: Pick<LoadedState, 'authStore' | 'membership'> },
   tls: PeerDialTls,
   tracing: Pick<Tracing, 'onTraced'> | undefined,
   handshake: Pick<PeerNetworkOptions, 'hasServed' | 'origin' | 'onOtherOrigin'>,
 ): RaftNetwork {
   const onTraced = tracing === undefined ? undefined : tracing.onTraced.bind(tracing)
-  if (env.peers !== undefined) return env.peers.connect(started.memberId, onTraced)
+  if (env.peers !== undefined) return env.peers.connect(openedLog.memberId, onTraced)
   const { authStore, membership } = state
   const isEnough = ({ hasAccounts, hasDowngrades }: SupportedEntryKinds): boolean =>
     (hasAccounts || authStore.revision === FIRST_AUTH_REVISION) &&
@@ -68,7 +68,7 @@ export function createNetwork(
   const otherUrlsOf = (id: MemberId): readonly string[] =>
     findsClusterAutomatically(config) ? urlTexts(config.initialCluster.get(membership.get(id)?.name ?? '') ?? []) : []
   return createPeerNetwork({
-    ...networkOptions(config, env, started, tls),
+    ...networkOptions(config, env, openedLog, tls),
     onTraced,
     isEnough,
     otherUrlsOf,

@@ -40,7 +40,7 @@ async function setUp(keys: readonly string[], prefixes: string[] = []) {
     queue,
     new RefusalLogLimiter(queue, BUFFER_BYTES, env),
   )
-  const parts = { store, clock, started: { recovered: { entries: [] } }, membership: { members: () => [] } }
+  const parts = { store, clock, openedLog: { recovered: { entries: [] } }, membership: { members: () => [] } }
   const attributor = new ChangeAttributor(parts as unknown as ChangeAttributorParts, recorder)
   const filling = store.beginWrite()
   for (const name of keys) filling.put(key(name), value('v'), NO_LEASE)

@@ -36,7 +36,7 @@ export interface ProposingCall {
   changes: Changes | undefined
 }
 
-export type ChangeAttributorParts = Pick<MemberParts, 'store' | 'authStore' | 'membership' | 'started' | 'clock'>
+export type ChangeAttributorParts = Pick<MemberParts, 'store' | 'authStore' | 'membership' | 'openedLog' | 'clock'>
 
 export class ChangeAttributor implements MemberObserver {
   /** The call whose handler is running now. A lease revocation that is proposed outside any call is an expiry. */
@@ -60,7 +60,7 @@ export class ChangeAttributor implements MemberObserver {
   constructor(parts: ChangeAttributorParts, recorder: AuditRecorder) {
     this.#parts = parts
     this.#recorder = recorder
-    this.#recoveredIndex = parts.started.recovered.entries.at(-1)?.index ?? 0
+    this.#recoveredIndex = parts.openedLog.recovered.entries.at(-1)?.index ?? 0
   }
 
   get revision(): number {

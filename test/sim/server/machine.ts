@@ -312,11 +312,11 @@ export class Machine {
   }
 
   #diverging(parts: MemberParts): MemberParts {
-    const { store, started } = parts
+    const { store, openedLog } = parts
     const hashKv = store.hashKv.bind(store)
     store.hashKv = async (revision) => {
       const outcome = await hashKv(revision)
-      if (outcome.kind !== 'ok' || this.divergedId !== started.memberId) return outcome
+      if (outcome.kind !== 'ok' || this.divergedId !== openedLog.memberId) return outcome
       return { ...outcome, hash: outcome.hash >>> 1, wholeHash: (outcome.wholeHash ?? outcome.hash) >>> 1 }
     }
     return parts

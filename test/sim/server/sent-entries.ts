@@ -11,7 +11,7 @@ const checksumOf = ({ term, type, data }: raftpb.Entry): number => crc32(data, 4
 
 /** Returns the parts of a member that is checked. */
 export function checkSentEntries(world: World, { name, disks }: Machine, parts: MemberParts): MemberParts {
-  const { network, started, observers = [] } = parts
+  const { network, openedLog, observers = [] } = parts
   let appliedIndex = parts.applied.index
   const onBatch = (entries: readonly raftpb.Entry[]): void => {
     for (const entry of entries) disks.applied.set((appliedIndex = entry.index), checksumOf(entry))
@@ -30,8 +30,8 @@ export function checkSentEntries(world: World, { name, disks }: Machine, parts: 
     }
     send(messages)
   }
-  const read = started.log.read.bind(started.log)
-  started.log.read = (index) => {
+  const read = openedLog.log.read.bind(openedLog.log)
+  openedLog.log.read = (index) => {
     world.count('entries from the disk')
     return read(index)
   }

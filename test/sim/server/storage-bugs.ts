@@ -48,10 +48,10 @@ export const STORAGE_BUGS = {
   'writes the applied index before the effects': () => splitBatches(isIndexRow),
   'writes the applied index after the effects': () => splitBatches((row) => !isIndexRow(row)),
   'trusts the commit index in the log after a restart': () =>
-    replayAfter(({ state, started }) => Math.min(state.applied.index, started.recovered.hardState.commit)),
+    replayAfter(({ state, openedLog }) => Math.min(state.applied.index, openedLog.recovered.hardState.commit)),
   'starts one entry too far after a restart': () =>
-    replayAfter(({ state: { applied }, started }) => {
-      const last = started.recovered.entries.at(-1)?.index ?? applied.index
-      return !started.isNew && applied.index < last ? applied.index + 1 : applied.index
+    replayAfter(({ state: { applied }, openedLog }) => {
+      const last = openedLog.recovered.entries.at(-1)?.index ?? applied.index
+      return !openedLog.isNew && applied.index < last ? applied.index + 1 : applied.index
     }),
 }

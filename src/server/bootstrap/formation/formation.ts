@@ -162,10 +162,10 @@ export class ClusterFormation {
    * leader. In that case it waits until a majority of the initial members have created their logs.
    * @throws BootstrapLost if that can no longer happen
    */
-  async settle(started: OpenedMemberLog): Promise<void> {
-    const { clusterId, recovered } = started
+  async settle(openedLog: OpenedMemberLog): Promise<void> {
+    const { clusterId, recovered } = openedLog
     const { known } = this.#parts
-    await known.adopt(started)
+    await known.adopt(openedLog)
     const bootstrap = this.#recalled
     // A Raft snapshot normally proves that there was a leader. But a restored cluster begins with one, whose index is
     // the number of initial members.
