@@ -6,6 +6,7 @@
 // is simulated only by a member that reports another hash.
 
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
+import { WITNESS } from './bucket.js'
 import { MAINTENANCE } from './client.js'
 import { SYNC_MS } from './disks.js'
 import type { Machine } from './machine.js'
@@ -18,16 +19,25 @@ type Begin = (world: World, victim: Machine, hit: () => void) => (() => void) | 
 /** One direction between two machines. */
 export type Link = readonly [Machine, Machine]
 
-/** Adds links to a set of the network. A link returns when the last fault that has marked it ends. */
-export const markLinks = (world: World, links: Set<string>, pairs: readonly Link[], hit?: () => void): (() => void) => {
-  const cut = { links, hit, names: pairs.map(([from, to]) => `${from.host}>${to.host}`) }
+/** Adds names to a set of the network or the bucket. A name leaves it when the last fault that has added it ends. */
+function mark(world: World, links: Set<string>, names: readonly string[], hit?: () => void): () => void {
+  const cut = { links, hit, names }
   world.cuts.add(cut)
-  for (const name of cut.names) links.add(name)
-  world.network.resetRejected()
+  for (const name of names) links.add(name)
   return () => {
     world.cuts.delete(cut)
     const kept = [...world.cuts].flatMap((other) => (other.links === links ? other.names : []))
-    for (const name of cut.names) if (!kept.includes(name)) links.delete(name)
+    for (const name of names) if (!kept.includes(name)) links.delete(name)
+  }
+}
+
+/** Adds links to a set of the network, until the returned function is called. */
+export const markLinks = (world: World, links: Set<string>, pairs: readonly Link[], hit?: () => void): (() => void) => {
+  const names = pairs.map(([from, to]) => `${from.host}>${to.host}`)
+  const end = mark(world, links, names, hit)
+  world.network.resetRejected()
+  return () => {
+    end()
     world.network.retransmit()
   }
 }
@@ -63,6 +73,20 @@ const onDisks =
     return () => {
       disks.syncMs = SYNC_MS
       if (disks.delays.begun > begun) hit()
+    }
+  }
+
+/** Keeps one host or all from using the bucket. That has an effect if a request is made meanwhile. */
+const onBucket =
+  (hosts: 'cut' | 'refused'): Begin =>
+  (world, victim, hit) => {
+    const { bucket, machines, random } = world
+    const { requests } = bucket
+    const names = (random.chance(25) ? machines : [victim]).map(({ host }) => host)
+    const end = mark(world, bucket[hosts], names)
+    return () => {
+      end()
+      if (bucket.requests > requests) hit()
     }
   }
 
@@ -167,13 +191,32 @@ const FAULTS: Readonly<Record<Fault, Begin>> = {
       if (complaints() > before) hit()
     }
   },
+  'bucket cut off': onBucket('cut'),
+  'expired credentials': onBucket('refused'),
+  // Restarts one member or all without the witness, or with another one, and later with the usual one.
+  'changed flag': (world, victim, hit) => {
+    const { random } = world
+    if (world.keepsWitness) return undefined
+    const victims = random.chance(40) ? [...world.machines] : [victim]
+    const restartWith = (flags: readonly string[] | undefined): void => {
+      for (const machine of victims) {
+        if (machine.witnessFlags === flags) continue
+        if (machine.process?.witnessFlags !== undefined) hit()
+        machine.witnessFlags = flags
+        if (random.chance(50)) machine.kill()
+        else machine.terminate()
+      }
+    }
+    restartWith(random.pick([[], [`${WITNESS}-2`]]))
+    return () => restartWith(undefined)
+  },
 }
 
 const STALLING: readonly Fault[] = ['pause', 'slow disk', 'hung disk', 'memory pressure']
 
 /** Log lines with which a member changes its state. */
 const MOMENTS =
-  /became (?:leader|candidate)|elected leader|took over|handing over|leadership transfer|resigned|snapshot|reopening|new WAL segment|compact|defragment|(?:added|removed|promoted?) member|rebuilding|alarm|ready to serve/
+  /became (?:leader|candidate)|elected leader|took over|handing over|leadership transfer|resigned|snapshot|reopening|new WAL segment|compact|defragment|(?:added|removed|promoted?) member|rebuilding|alarm|ready to serve|the witness/
 /** A fault causes further changes of state, so without a pause the cluster would never serve. */
 const MOMENT_GAP_MS = 1500
 
