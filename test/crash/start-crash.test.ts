@@ -123,15 +123,15 @@ class Machine {
       report: { step: () => undefined },
       indexes: new BudgetedIndexBuilder(memory, logger),
       onRows: () => undefined,
-      fetch: alone,
-      rebuild: new SelfReplacement(config, env, { fetch: alone, ask: alone, eventHistory }),
+      httpGet: alone,
+      rebuild: new SelfReplacement(config, env, { httpGet: alone, ask: alone, eventHistory }),
       formation: undefined,
-      firstState: undefined,
+      initialRestore: undefined,
     }
     try {
-      const { state, started } = await bootstrap(config, env, parts, resources)
+      const { state, openedLog } = await bootstrap(config, env, parts, resources)
       const { hash } = (await state.store.hashKv(0)) as { hash: number }
-      const { memberId, recovered } = started
+      const { memberId, recovered } = openedLog
       return `member ${memberId}, applied ${state.applied.index}, hash ${hash}, ${recovered.entries.length} entries`
     } finally {
       await resources.close()
