@@ -104,7 +104,7 @@ export class Witness {
     const raft = this.#raft
     const requests = this.#requests
     const overdue = requests.tick()
-    this.#watch.tick(raft.peers.get(this.#partner))
+    this.#watch.tick(raft.peers.get(this.#partner()))
     this.#compareNonces()
     if (overdue !== undefined) this.onResponse(overdue.request, 'failed')
     // A new election or a step down would void a claim that is on its way. After a failure, they go ahead.
@@ -114,7 +114,7 @@ export class Witness {
 
   /** A copy of the record in another store has the same ID. If each member could claim its own, both would serve. */
   #compareNonces(): void {
-    const tenure = this.#now
+    const tenure = this.#now()
     if (tenure.differs !== true) return
     tenure.differs = false
     tenure.differingTicks = (tenure.differingTicks ?? 0) + 1
@@ -125,19 +125,19 @@ export class Witness {
   onMessage(message: Message): void {
     const raft = this.#raft
     const { type } = message
-    if (message.from !== this.#partner) return
+    if (message.from !== this.#partner()) return
     this.#watch.isGone = false
     if (message.term !== raft.term) return
     if (raft.leader === message.from) this.#watch.onLeaderHeard()
     if (type !== (raft.role === 'leader' ? MessageType.MsgHeartbeatResp : MessageType.MsgHeartbeat)) return
-    const tenure = this.#now
+    const tenure = this.#now()
     const note = witnessNoteOf(message)
     const before = tenure.note === 'none' ? undefined : tenure.note
-    const differs = note !== undefined && note.nonce !== 0 && note.nonce !== this.#nonce
+    const differs = note !== undefined && note.nonce !== 0 && note.nonce !== this.#nonce()
     // The partner has read a record that this node has not. Each new nonce counts once: the stores may differ.
     const isNews = differs && note.nonce !== before?.nonce
     if (isNews) this.#requests.isStale = true
-    tenure.differs = differs && !isNews && !tenure.isLeader && this.#nonce !== 0
+    tenure.differs = differs && !isNews && !tenure.isLeader && this.#nonce() !== 0
     if (!tenure.differs) tenure.differingTicks = 0
     tenure.note = note ?? 'none'
     this.#hasHeardSinceRead = true
@@ -147,7 +147,7 @@ export class Witness {
   }
 
   onGone(id: MemberId): void {
-    if (id !== this.#partner) return
+    if (id !== this.#partner()) return
     this.#watch.isGone = true
     if (this.#raft.isAlone) this.#raft.peers.get(id)!.forget(this.#raft.log.lastIndex)
     this.advance()
@@ -177,9 +177,9 @@ export class Witness {
 
   /** Called when the configuration change at `index` has been applied. */
   onMembersChanged(index: Index): void {
-    this.#now.freshIndex = undefined
+    this.#now().freshIndex = undefined
     const ticket = this.#stored
-    if (ticket !== undefined && index > ticket.index && this.#partner !== ticket.partner) this.#erase()
+    if (ticket !== undefined && index > ticket.index && this.#partner() !== ticket.partner) this.#erase()
   }
 
   #erase(): void {
@@ -215,7 +215,7 @@ export class Witness {
     }
     // The record is ahead of this log: both disks were reverted, a clone has claimed, or this leader is deposed. Only in
     // the last case can it commit no further entry. Otherwise it then replaces the record.
-    if (isOwn && this.#isOldLog(record) && !raft.isAlone) this.#now.freshIndex = undefined
+    if (isOwn && this.#isOldLog(record) && !raft.isAlone) this.#now().freshIndex = undefined
   }
 
   #onSwapped(pending: Pending, record: WitnessRecord): void {
@@ -224,11 +224,11 @@ export class Witness {
     // Rule `one-term`: a claim counts only for the candidate or leader of its term, and `Raft.isAlone` ends with that
     // role. Any leader of a later term may release the record.
     if (record.term !== raft.term || (raft.role !== 'leader' && raft.role !== 'candidate')) return
-    if (pending.purpose === 'create') this.#now.offer = { id: record.id, index: record.index }
+    if (pending.purpose === 'create') this.#now().offer = { id: record.id, index: record.index }
     if (!isClaim(pending)) return
     if (raft.role === 'candidate') becomeLeading(raft)
     this.#watch.onClaimed()
-    goAlone(raft, this.#partner)
+    goAlone(raft, this.#partner())
     raft.trace({ kind: 'witness', step: 'claimed', cause: pending.purpose })
   }
 
@@ -255,11 +255,11 @@ export class Witness {
     const raft = this.#raft
     const isResponse = message.type === MessageType.MsgHeartbeatResp
     if (!isResponse && message.type !== MessageType.MsgHeartbeat) return
-    const isCurrent = message.to === this.#partner && message.term === raft.term
-    const showsTicket = isCurrent && (isResponse || this.#isSettledLeader)
+    const isCurrent = message.to === this.#partner() && message.term === raft.term
+    const showsTicket = isCurrent && (isResponse || this.#isSettledLeader())
     setWitnessNote(message, {
       id: showsTicket ? (this.#ticket?.id ?? 0) : 0,
-      nonce: this.#nonce,
+      nonce: this.#nonce(),
       isSingle: isResponse ? this.isStopping : raft.isAlone,
     })
   }
@@ -267,18 +267,18 @@ export class Witness {
   /** Takes the step that is due, if any. */
   advance(): void {
     const raft = this.#raft
-    const partner = raft.peers.get(this.#partner)
+    const partner = raft.peers.get(this.#partner())
     if (partner === undefined) return this.#retireRecord()
-    const tenure = this.#now
+    const tenure = this.#now()
     const requests = this.#requests
     if (raft.isAlone && this.#watch.isBack(this.isStopping)) raft.isAlone = false
     // A partner without the witness would elect this member even if it had lost its disk after a claim.
     if (!raft.isAlone && tenure.note === 'none' && this.#stored !== undefined) this.#erase()
-    if (tenure.isLeader && this.#watch.isOwnLogStalled(partner) && this.#state === 'protected') {
+    if (tenure.isLeader && this.#watch.isOwnLogStalled(partner) && this.#state() === 'protected') {
       raft.trace({ kind: 'witness', step: 'resigned' })
       return resign(raft, ABSTAIN_ELECTIONS * raft.config.electionTicks)
     }
-    if (tenure.isLeader && tenure.freshIndex === undefined && this.#isSettled) {
+    if (tenure.isLeader && tenure.freshIndex === undefined && this.#isSettled()) {
       raft.appendFirstOfTerm()
       raft.wantAppendToAll()
       tenure.freshIndex = raft.log.lastIndex
@@ -303,10 +303,10 @@ export class Witness {
     const { members, role, id } = this.#raft
     const requests = this.#requests
     const isOnlyVoter = members.voters.length === 1 && members.voters[0] === id && members.outgoing.length === 0
-    if (role !== 'leader' || !isOnlyVoter || !this.#isSettled || this.#now.hasRetired === true) return
+    if (role !== 'leader' || !isOnlyVoter || !this.#isSettled() || this.#now().hasRetired === true) return
     if (!requests.maySend(false)) return
     if (requests.seen === undefined || requests.isStale) requests.send({ kind: 'read' }, 'read')
-    else if ((requests.seen.record?.holder ?? 'new') === 'new') this.#now.hasRetired = true
+    else if ((requests.seen.record?.holder ?? 'new') === 'new') this.#now().hasRetired = true
     else this.#create()
   }
 
@@ -342,7 +342,7 @@ export class Witness {
       if (hasVoted) return this.#swap(cause, { ...record, term, holder: raft.id })
     }
     if (this.#mayTakeTicket(record)) {
-      this.#stored = { id: record!.id, partner: this.#partner, index: log.applied }
+      this.#stored = { id: record!.id, partner: this.#partner(), index: log.applied }
       requests.send({ kind: 'save', ticket: this.#stored }, 'save')
       return true
     }
@@ -371,7 +371,7 @@ export class Witness {
   #mayClaim(record: WitnessRecord): boolean {
     const raft = this.#raft
     // Rule `ticket`: the invariant holds only for the record that this member has agreed on with its partner.
-    if (this.#ticket?.partner !== this.#partner || this.#ticket.id !== record.id) return false
+    if (this.#ticket?.partner !== this.#partner() || this.#ticket.id !== record.id) return false
     // Rule `holder`: the partner may have committed entries alone.
     if (record.holder !== 'free' && record.holder !== raft.id) return false
     return !this.#isOldLog(record)
@@ -382,18 +382,18 @@ export class Witness {
   }
 
   #mayTakeTicket(record: WitnessRecord | undefined): boolean {
-    const { offer } = this.#now
+    const { offer } = this.#now()
     if (offer === undefined || offer.id !== record?.id || offer.id === this.#ticket?.id) return false
-    if (this.#seesOtherVersion) return false
+    if (this.#seesOtherVersion()) return false
     // Rule `current-offer`: a delayed offer may be older than a third voter, with which the leader has committed more.
-    return this.#isSettled && offer.index >= this.#changedAt
+    return this.#isSettled() && offer.index >= this.#changedAt
   }
 
   #mayCreate(record: WitnessRecord | undefined): boolean {
-    if (!this.#isSettledLeader || this.#raft.isAlone || this.#isOfOtherCluster(record)) return false
+    if (!this.#isSettledLeader() || this.#raft.isAlone || this.#isOfOtherCluster(record)) return false
     if (record !== undefined && record.id === this.#ticket?.id && !this.#isOldLog(record)) return false
     // A leader that was deposed without knowing would replace the claim of its successor, and nobody could serve.
-    return this.#hasHeardSinceRead && typeof this.#now.note === 'object'
+    return this.#hasHeardSinceRead && typeof this.#now().note === 'object'
   }
 
   /**
@@ -407,19 +407,19 @@ export class Witness {
 
   #mayRelease(record: WitnessRecord): boolean {
     const { log, peers, term, isAlone } = this.#raft
-    if (!this.#isSettledLeader || record.id !== this.#ticket?.id) return false
+    if (!this.#isSettledLeader() || record.id !== this.#ticket?.id) return false
     // Rule `stop-first`: the swap may succeed without this member's knowing, so it must have stopped to act alone.
     if (isAlone) return false
     // Rule `later-term`: this leader has been deposed, and its progress says nothing about the holder's entries.
     if (record.term > term) return false
     // Rule `offer`: without the ticket, a restart could make the partner forget the voters, and lead under earlier ones.
-    if (!this.#hasPartnerTicket) return false
+    if (!this.#hasPartnerTicket()) return false
     // Rule `caught-up`: either member may claim next, so both need every committed entry.
-    return Math.min(log.stable, peers.get(this.#partner)!.match) >= log.committed
+    return Math.min(log.stable, peers.get(this.#partner())!.match) >= log.committed
   }
 
   /** Rule `settled`: with an unapplied change in its log, a member does not know who the voters are. */
-  get #isSettled(): boolean {
+  #isSettled(): boolean {
     const { log } = this.#raft
     return this.#changedAt <= log.applied && log.pendingSnapshot === undefined
   }
@@ -428,34 +428,34 @@ export class Witness {
    * Rule `fresh-entry`: a removed third member may have the whole log without knowing that it was removed. With the vote
    * of one member it could then win the term that the other claims. An entry that it lacks keeps it from winning.
    */
-  get #isSettledLeader(): boolean {
-    const { freshIndex } = this.#now
-    return this.#isSettled && freshIndex !== undefined && this.#raft.log.committed >= freshIndex
+  #isSettledLeader(): boolean {
+    const { freshIndex } = this.#now()
+    return this.#isSettled() && freshIndex !== undefined && this.#raft.log.committed >= freshIndex
   }
 
-  get #hasPartnerTicket(): boolean {
-    const { note } = this.#now
+  #hasPartnerTicket(): boolean {
+    const { note } = this.#now()
     return typeof note === 'object' && note.id === this.#ticket?.id
   }
 
-  get #seesOtherVersion(): boolean {
-    const { note, isLeader } = this.#now
+  #seesOtherVersion(): boolean {
+    const { note, isLeader } = this.#now()
     return !isLeader && typeof note === 'object' && note.nonce !== this.#requests.seen?.record?.nonce
   }
 
   // --- State ---
 
   /** Nonce of the record as this node has last seen it; 0 if it has seen none, or cannot look now. */
-  get #nonce(): number {
+  #nonce(): number {
     const { failures, seen } = this.#requests
     return failures > 0 ? 0 : (seen?.record?.nonce ?? 0)
   }
 
-  get #partner(): MemberId {
+  #partner(): MemberId {
     return partnerOf(this.#raft.members, this.#raft.id)
   }
 
-  get #now(): Tenure {
+  #now(): Tenure {
     const { term, role } = this.#raft
     const isLeader = role === 'leader'
     if (this.#tenure.term !== term || this.#tenure.isLeader !== isLeader) this.#tenure = { term, isLeader }
@@ -464,33 +464,33 @@ export class Witness {
 
   /** Whether this node's leader commits alone, be it this node or its partner. */
   get isLeaderAlone(): boolean {
-    const { note, isLeader } = this.#now
+    const { note, isLeader } = this.#now()
     return isLeader ? this.#raft.isAlone : this.#raft.leader !== NO_MEMBER && typeof note === 'object' && note.isSingle
   }
 
   get status(): WitnessStatus {
     const hasTicket = this.#ticket !== undefined
-    return { state: this.#state, partner: this.#partner, isFailing: this.#requests.failures > 0, hasTicket }
+    return { state: this.#state(), partner: this.#partner(), isFailing: this.#requests.failures > 0, hasTicket }
   }
 
-  get #state(): WitnessState {
+  #state(): WitnessState {
     const { id, isAlone } = this.#raft
-    const { note, offer, isLeader } = this.#now
+    const { note, offer, isLeader } = this.#now()
     const { seen, failures, isInDoubt } = this.#requests
     const record = seen?.record
-    if (this.#partner === NO_MEMBER) return 'resting'
+    if (this.#partner() === NO_MEMBER) return 'resting'
     if (isAlone) return 'alone'
     if (note === 'none') return 'partner lacks witness'
     if (this.isLeaderAlone) return 'held by partner'
     if (failures > 0) return 'requests fail'
     if (this.#isOfOtherCluster(record)) return 'other cluster'
     const isOther =
-      offer?.id !== record?.id || (this.#ticket === undefined && this.#seesOtherVersion && note?.nonce !== 0)
+      offer?.id !== record?.id || (this.#ticket === undefined && this.#seesOtherVersion() && note?.nonce !== 0)
     if (!isLeader && offer !== undefined && isOther) return 'other record'
-    if (record?.holder === this.#partner) return 'held by partner'
+    if (record?.holder === this.#partner()) return 'held by partner'
     if (record === undefined || record.id !== this.#ticket?.id) return 'no ticket'
     if (this.#isOldLog(record)) return 'old log'
-    if (isLeader && !this.#hasPartnerTicket) return 'partner lacks ticket'
+    if (isLeader && !this.#hasPartnerTicket()) return 'partner lacks ticket'
     if (record.holder === 'free' && !isInDoubt) return 'protected'
     return record.holder === id ? 'not released' : 'no ticket'
   }

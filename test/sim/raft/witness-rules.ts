@@ -27,8 +27,20 @@ const CUT = { ...PAIR, partitions: 10, campaigns: 2, witnessTrouble: 0 }
 const ONE_LEADER = { ...PAIR, crashes: 0, campaigns: 0, transfers: 0, checkQuorum: false, preVote: true }
 const LATE_REQUESTS = { ...ONE_LEADER, suspicions: 5, witnessTrouble: 15, electionTicks: 3 }
 const IDLE_THIRD_MEMBER = {
-  ...{ voters: 3, learners: 0, confChanges: 3, spurts: 30, proposals: 0, witnessTrouble: 0, transfers: 0 },
-  ...{ partitions: 10, dropRate: 0.1, campaigns: 5, crashes: 4, flagChanges: 60, checkQuorum: false, preVote: true },
+  voters: 3,
+  learners: 0,
+  confChanges: 3,
+  spurts: 30,
+  proposals: 0,
+  witnessTrouble: 0,
+  transfers: 0,
+  partitions: 10,
+  dropRate: 0.1,
+  campaigns: 5,
+  crashes: 4,
+  flagChanges: 60,
+  checkQuorum: false,
+  preVote: true,
 }
 
 export const RULES: Readonly<Record<string, Rule>> = {
@@ -36,7 +48,7 @@ export const RULES: Readonly<Record<string, Rule>> = {
   ticket: {
     seed: 169,
     options: CHANGING,
-    edits: [never(/\(this\.#ticket\?\.partner !== this\.#partner \|\| this\.#ticket\.id !== record\.id\)/)],
+    edits: [never(/\(this\.#ticket\?\.partner !== this\.#partner\(\) \|\| this\.#ticket\.id !== record\.id\)/)],
   },
   settled: {
     seed: 354,
@@ -66,12 +78,12 @@ export const RULES: Readonly<Record<string, Rule>> = {
   offer: {
     seed: 20,
     options: { ...PAIR, crashes: 3, flagChanges: 40, witnessTrouble: 0 },
-    edits: [never(/\(!this\.#hasPartnerTicket\)/)],
+    edits: [never(/\(!this\.#hasPartnerTicket\(\)\)/)],
   },
   'caught-up': {
     seed: 6,
     options: CUT,
-    edits: [[/Math\.min\(log\.stable, peers\.get\(this\.#partner\)\.match\) >= log\.committed/, 'true']],
+    edits: [[/Math\.min\(log\.stable, peers\.get\(this\.#partner\(\)\)\.match\) >= log\.committed/, 'true']],
   },
   'later-term': {
     seed: 6,
