@@ -87,7 +87,8 @@ const COMPOSITE = {
     works('/usr/bin/python3', ['-c', 'import grpc'])
       ? undefined
       : "Debian's grpcio is missing (apt-get install python3-grpcio)",
-  patroni: missingPatroni,
+  patroni: () => missingPatroni('patroni'),
+  'patroni-4': () => missingPatroni('patroni-4'),
   /** Runs Node.js for Windows. */
   'wine for node': () =>
     existsSync(join(referenceRoot, 'windows/node.exe'))
@@ -156,9 +157,9 @@ function missingLibrary(library) {
 }
 
 /** Checks the unpacked package, and the libraries that it needs. */
-function missingPatroni() {
-  const directory = join(referenceRoot, 'patroni')
-  if (!existsSync(directory)) return 'patroni is missing (scripts/install/operator-tools.sh gets it)'
+function missingPatroni(name) {
+  const directory = join(referenceRoot, name)
+  if (!existsSync(directory)) return `${name} is missing (scripts/install/operator-tools.sh gets it)`
   const modules = 'import patroni.api, patroni.ha, patroni.dcs.etcd3, psycopg2'
   if (works('/usr/bin/python3', ['-c', modules], { env: { PYTHONPATH: directory } })) return undefined
   return 'libraries of patroni are missing (apt-get install python3-etcd python3-psycopg2 python3-psutil python3-dateutil python3-prettytable)'

@@ -3,11 +3,12 @@
 #   prometheus       the server
 #   promtool         its tool that tests alert rules
 #   patroni          the Python package; it needs Debian's python3-etcd, python3-psycopg2 and others, and PostgreSQL
+#   patroni-4        a current release of it, from PyPI
 #   docker-registry  a registry of images and charts
 #   docker-buildx    Docker's plugin that gives images of several architectures one name; Debian has it from trixie on
 #   haproxy          a reverse proxy, with the libraries that a base system lacks
 #   mixin            etcd's own alert rules and dashboard (contrib/mixin of its source) as alerts.json and dashboard.json
-# All but the last are unpacked from Debian's packages, since an installation would start services.
+# Most are unpacked from Debian's packages, since an installation would start services.
 #   scripts/install/operator-tools.sh [NAME]...      default: all
 # Exits at the first failure; suites that need the tool are then skipped.
 set -euo pipefail
@@ -59,6 +60,9 @@ fetch() {
       unpack patroni
       mkdir -p "$work/new" && cp -r "$work/patroni/usr/lib/python3/dist-packages/patroni" "$work/new/"
       ;;
+    patroni-4)
+      python3 -m pip --quiet --disable-pip-version-check install --no-deps --target "$work/new" patroni==4.1.6
+      ;;
     mixin)
       unpack jsonnet
       local apt mixin
@@ -75,6 +79,6 @@ fetch() {
   mkdir -p "$root" && mv "$work/new" "$dir"
 }
 
-[ $# -gt 0 ] || set -- prometheus promtool patroni docker-registry docker-buildx haproxy mixin
+[ $# -gt 0 ] || set -- prometheus promtool patroni patroni-4 docker-registry docker-buildx haproxy mixin
 command -v apt-get >/dev/null || { echo "operator-tools: apt-get is missing" >&2; exit 1; }
 for tool in "$@"; do fetch "$tool"; done

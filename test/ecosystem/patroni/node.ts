@@ -44,6 +44,12 @@ export interface EtcdSection {
 /** Returns the address, as host:port, at which other nodes reach a port of this one. */
 type Advertise = (port: number) => Promise<string>
 
+interface StartOptions {
+  readonly advertise?: Advertise
+  /** Directory below .reference; by default, Debian's release. */
+  readonly release?: 'patroni' | 'patroni-4'
+}
+
 export class PatroniNode {
   readonly name: string
   readonly #directory: string
@@ -66,12 +72,12 @@ export class PatroniNode {
     workbench: Workbench,
     name: string,
     etcd3: EtcdSection,
-    advertise: Advertise = async (port) => `127.0.0.1:${port}`,
+    { advertise = async (port) => `127.0.0.1:${port}`, release = 'patroni' }: StartOptions = {},
   ): Promise<PatroniNode> {
     const directory = workbench.directory()
     const [port, restPort] = [await freePort(), await freePort()]
     // Copies that the other user can read, wherever the originals are.
-    cpSync(join(repositoryRoot, '.reference/patroni'), join(directory, 'python'), { recursive: true })
+    cpSync(join(repositoryRoot, '.reference', release), join(directory, 'python'), { recursive: true })
     const cacert = join(directory, 'ca.crt')
     if (etcd3.cacert !== undefined) copyFileSync(etcd3.cacert, cacert)
     const section = { ...etcd3, ...(etcd3.cacert !== undefined && { cacert }) }

@@ -1,8 +1,11 @@
 // Patroni on two hosts, each with PostgreSQL and a member, and a witness in MinIO. Every connection that leaves a host
 // passes a relay, so a host can fall silent as one without power does. A client writes to both databases throughout.
 //
+// Debian's Patroni 3.0.2 does not serve here. It writes the leader key without a condition if its cache names it as the
+// leader, and so can take the key from its successor when a link heals.
+//
 // Runs: nightly, alone
-// Needs: patroni, initdb, minio
+// Needs: patroni-4, initdb, minio
 import t from 'tap'
 import { type Relay, relayTo } from '../../integration/embed/relay.js'
 import { type ClusterMember, freeAddress } from '../../support/cluster.js'
@@ -46,7 +49,8 @@ async function startHosts(members: readonly ClusterMember[], initialCluster: str
     // Client ports have no relay, so each Patroni must keep to the member of its host.
     const etcd3 = { hosts: [member.endpoint], use_proxies: true }
     const advertise = async (port: number): Promise<string> => `127.0.0.1:${await throughLink(port)}`
-    return { member, bucket, node: await PatroniNode.start(workbench, `pg-${member.name}`, etcd3, advertise) }
+    const node = await PatroniNode.start(workbench, `pg-${member.name}`, etcd3, { advertise, release: 'patroni-4' })
+    return { member, bucket, node }
   }
   return Promise.all(members.map(start))
 }
@@ -114,17 +118,8 @@ function hang(relays: readonly Relay[]): void {
   for (const relay of relays) relay.hang()
 }
 
-/**
- * Heals all links, and starts the Patroni of `host` anew once its member has caught up. Patroni 3.0 reads the leader
- * from a cache that a watch fills, and writes that key without a condition if the cache names it. A former primary that
- * kept running could thus take the key from its successor when the link heals.
- */
-async function rejoin({ member, node }: Host): Promise<void> {
-  await node.kill()
+function heal(): void {
   for (const relay of [...link, ...hosts.map(({ bucket }) => bucket)]) relay.heal()
-  if (!member.running) await member.start()
-  await waitProtected(cluster.members)
-  node.restart()
 }
 
 t.test("the other takes over when the primary's host is switched off, and is followed when that returns", async (t) => {
@@ -133,7 +128,9 @@ t.test("the other takes over when the primary's host is switched off, and is fol
   await Promise.all([first.member.kill(), first.node.kill()])
   t.comment(await awaitTakeover(second))
   t.equal((await witnessOf(second.member))?.state, 'alone')
-  await rejoin(first)
+  heal()
+  first.node.restart()
+  await first.member.start()
   await settle(second)
 })
 
@@ -146,7 +143,7 @@ t.test("the other takes over when the primary's host is cut off from partner and
     'former primary that only reads',
     async () => (await second.node.sql('SELECT pg_is_in_recovery()')) === 't',
   )
-  await rejoin(second)
+  heal()
   await settle(second)
 })
 
@@ -157,7 +154,7 @@ t.test('when only the link is cut, the host whose member has the witness is prim
   const winner = await wait('claim', () => findHost(isAlone))
   t.comment(await awaitTakeover(winner))
   t.notOk(await isAlone(partnerOf(winner)))
-  await rejoin(partnerOf(winner))
+  heal()
   await settle(winner)
 })
 
