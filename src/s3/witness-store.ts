@@ -3,6 +3,7 @@
 // One connection is kept between calls, which saves a failover the handshakes. If it has died unnoticed, one call
 // fails. That closes it, so the next call connects anew.
 
+import type { ClientRequest } from 'node:http'
 import { Readable } from 'node:stream'
 import { GetObjectCommand, PutObjectCommand, S3Client } from '@aws-sdk/client-s3'
 import { type S3Location, concatBytes, errorText, untilAborted } from '../base/index.js'
@@ -129,9 +130,13 @@ function boundResponses(client: S3Client): void {
   client.middlewareStack.add(
     (next) => async (args) => {
       const result = await next(args)
-      const response = result.response as { readonly statusCode: number; body: AsyncIterable<Uint8Array> }
+      const response = result.response as { readonly statusCode: number; body: Readable & { req?: ClientRequest } }
+      // MinIO closes the connection after it has refused a write, and does not announce that. The next request would
+      // be lost on it. The check of the store has two refused writes in a row, so it could fail every time.
+      const { req } = response.body
+      if (response.statusCode >= 300 && req?.method === 'PUT') req.shouldKeepAlive = false
       let bytes: Uint8Array = new Uint8Array(0)
-      for await (const chunk of response.body) {
+      for await (const chunk of response.body as AsyncIterable<Uint8Array>) {
         bytes = concatBytes([bytes, chunk])
         if (bytes.length <= BODY_BYTES_MAX) continue
         if (response.statusCode >= 300) break

@@ -130,7 +130,7 @@ t.test('a read returns only a whole, small object', async (t) => {
 t.test('one connection is kept, until a call on it is given up', async (t) => {
   const s3 = await mock(t)
   await s3.read()
-  s3.answer = refusal(412, 'PreconditionFailed')
+  s3.answer = object('')
   await s3.swap('"old"')
   const halfway: Answer = (response) => response.writeHead(200, { etag: '"tag"' }).write('half')
   for (const [i, answer] of [hang, halfway].entries()) {
@@ -145,6 +145,17 @@ t.test('one connection is kept, until a call on it is given up', async (t) => {
     s3.answer = object()
     t.equal((await s3.read())?.tag, '"tag"')
   }
+})
+
+t.test('no call follows a refused write on its connection, which MinIO closes unannounced', async (t) => {
+  const s3 = await mock(t)
+  const used = new Set<Socket>()
+  s3.answer = (response, request) => {
+    if (used.has(request.socket)) return request.socket.resetAndDestroy()
+    used.add(request.socket)
+    return refusal(412, 'PreconditionFailed')(response, request)
+  }
+  t.same([await s3.swap(undefined), await s3.swap('"wrong"')], [false, false])
 })
 
 t.test('closing ends a call, and refuses further ones', async (t) => {
