@@ -22,7 +22,7 @@ export class DistantWitness {
     const workbench = new Workbench()
     const program = buildGoProgram(workbench, 'delay')
     const [storage, port] = [await ObjectStorage.startMinio(workbench), await freePort()]
-    const relay = workbench.spawn(program, [`-rtt=${roundTripMs}ms`, `${port}:${new URL(storage.url).port}`])
+    const relay = workbench.spawn(program, [`-rtt=${roundTripMs}ms`, `${port}:${new URL(storage.directUrl).port}`])
     await waitFor('the relay', () => relay.stdout.includes('ready'), { detail: () => relay.stderr })
     return new DistantWitness(storageEnvironment(`http://127.0.0.1:${port}`, workbench.directory()))
   }

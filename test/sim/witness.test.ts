@@ -391,6 +391,7 @@ await playAll({
     stage.world.bucket.cut.add(holder.host)
     await says(stage, holder, /would not serve after a restart/)
     await sleep(stage, 60_000)
+    assert.equal(holder.log.match(/does not protect.*would not serve after a restart/g)?.length, 1, holder.log)
     await stage.call(holder, KV.put, putOf('k'))
     await stage.serve(stale)
     await reaches(stage, holder, 'unprotected')

@@ -145,6 +145,11 @@ export class ObjectStorage {
     return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`
   }
 
+  /** The server's own address. The proxy hides how that treats connections, and the witness keeps one open. */
+  get directUrl(): string {
+    return `http://127.0.0.1:${this.#port}`
+  }
+
   /**
    * Returns a complete environment for programs that use the storage. `directory` has no files of AWS's tools unless a
    * test writes them.

@@ -74,7 +74,9 @@ export class WitnessReport {
 
   tick(nowMs: number): void {
     const { node, logger, url } = this.#parts
-    const { state } = node.witnessStatus!
+    const status = node.witnessStatus!
+    // Without its bucket, a member that is alone would not serve after a restart. That deserves the warning too.
+    const state = status.state === 'alone' && status.isFailing ? 'requests fail' : status.state
     if (state !== this.#state) [this.#state, this.#stateSinceMs] = [state, nowMs]
     this.#isProblem = nowMs - (this.#unprotectedSinceMs ?? nowMs) >= GRACE_MS
     if (state === 'resting' || state === 'protected' || state === 'alone') {
@@ -86,7 +88,7 @@ export class WitnessReport {
     this.#unprotectedSinceMs ??= nowMs
     if (nowMs - this.#stateSinceMs < GRACE_MS || this.#warned === state) return
     this.#warned = state
-    logger.warn('the witness does not protect this member', { cause: this.#textOf(state) })
+    logger.warn('the witness does not protect this member', { cause: this.view.text })
   }
 
   #textOf(state: Exclude<WitnessState, 'resting' | 'protected'>): string {

@@ -44,7 +44,7 @@ async function throughLink(port: number): Promise<number> {
 
 async function startHosts(members: readonly ClusterMember[], initialCluster: string): Promise<Host[]> {
   const start = async (member: ClusterMember): Promise<Host> => {
-    const bucket = workbench.own(await relayTo(storage.url))
+    const bucket = workbench.own(await relayTo(storage.directUrl))
     await member.start({ initialCluster, env: storageEnvironment(bucket.endpoint, workbench.directory()) })
     // Client ports have no relay, so each Patroni must keep to the member of its host.
     const etcd3 = { hosts: [member.endpoint], use_proxies: true }

@@ -72,7 +72,7 @@ export const runFault = async (options: RunOptions): Promise<RunReport> => {
   try {
     const storage = options.witness && (await STORES[options.witness](workbench))
     const run = new Run(options)
-    const report = await run.run(storage?.url)
+    const report = await run.run(storage?.directUrl)
     run.save(report, options.keep !== true && report.violations.length === 0)
     return report
   } finally {

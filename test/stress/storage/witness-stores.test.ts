@@ -4,14 +4,27 @@ import t from 'tap'
 import { matches } from '#support/match.js'
 import { acceptedConditions } from '../../integration/witness/conditions.js'
 import { STEADY_LEADER } from '../../support/cluster.js'
-import { ObjectStorage } from '../../support/object-storage.js'
+import { ObjectStorage, storageEnvironment } from '../../support/object-storage.js'
 import { missing } from '../../support/repository.js'
 import { waitForLog } from '../../support/wait.js'
-import { WITNESS_FLAG, warningsOfWitness, witnessOf } from '../../support/witness.js'
+import { WITNESS_FLAG, waitForWitness, waitProtected, warningsOfWitness, witnessOf } from '../../support/witness.js'
 import { Workbench } from '../../support/workbench.js'
 
 t.test('MinIO honours conditions, except on a missing object', { skip: missing('minio') }, async (t) => {
   t.same(await acceptedConditions(t, ObjectStorage.startMinio), ['a tag for a missing object'])
+})
+
+t.test('a pair uses MinIO without a proxy between', { skip: missing('minio') }, async (t) => {
+  const workbench = new Workbench(t)
+  const env = storageEnvironment((await ObjectStorage.startMinio(workbench)).directUrl, workbench.directory())
+  const cluster = await workbench.startCluster({ kind: 'quorate', size: 2, flags: [WITNESS_FLAG], env })
+  for (const [victim, survivor] of [cluster.members, cluster.members.toReversed()]) {
+    await waitProtected(cluster.members)
+    await victim!.kill()
+    await waitForWitness(survivor!, ({ state }) => state === 'alone')
+    t.ok(await survivor!.client.call('KV/Put', { key: Buffer.from('k') }))
+    await victim!.start()
+  }
 })
 
 t.test('rclone ignores every condition', { skip: missing('rclone') }, async (t) => {
