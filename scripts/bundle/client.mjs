@@ -50,6 +50,10 @@ const onlyClient = {
     onLoad({ filter: /grpc-js.build.src.channelz\.js$/ }, ({ path }) => ({
       contents: readFileSync(path, 'utf8').replace(/^exports\.(getChannelz\w+|setup) = \1;$/gm, ''),
     }))
+    // Only round robin, which is left out, needs the leaf.
+    onLoad({ filter: /grpc-js.build.src.load-balancer-pick-first\.js$/ }, ({ path }) => ({
+      contents: readFileSync(path, 'utf8').replace('exports.LeafLoadBalancer = LeafLoadBalancer;', ''),
+    }))
     onLoad({ filter: /generated.etcdserverpb\.ts$/ }, ({ path }) => {
       const text = readFileSync(path, 'utf8')
       const contents = HALVES.reduce((rest, [pattern, replacement]) => {

@@ -26,7 +26,7 @@ const UNUSED = new Map([
   ['@js-sdsl/ordered-map', 'exports.OrderedMap = class { eraseElementByKey() {} }'],
 ])
 
-/** Stubs for files of grpc-js that only its servers, its own proxy support and its load balancers for xDS use. */
+/** Stubs for files of grpc-js that only its servers, its own proxy support, service configs and xDS use. */
 const UNUSED_FILES = new Map([
   [
     './http_proxy',
@@ -34,6 +34,7 @@ const UNUSED_FILES = new Map([
   ],
   ['./admin', ''],
   ['./make-client', ''],
+  ['./service-config', ''],
   ['./single-subchannel-channel', ''],
 ])
 

@@ -129,6 +129,8 @@ export class GrpcChannel {
       'grpc.enable_http_proxy': 0,
       'grpc.max_receive_message_length': -1,
       'grpc.enable_channelz': 0,
+      // A service config in DNS could make grpc-js repeat a write. The bundles leave out its parser.
+      'grpc.service_config_disable_resolution': 1,
       'grpc-node.flow_control_window': WINDOW_BYTES,
       ...(route.authority !== undefined && { 'grpc.default_authority': route.authority }),
       ...(endpoint.fileName !== undefined && { 'grpc.ssl_target_name_override': endpoint.fileName }),
