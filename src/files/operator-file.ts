@@ -24,7 +24,9 @@ export async function readOperatorFile(path: string, bytesMax = FILE_BYTES_MAX):
     const file = await open(path)
     try {
       const content = new Content(await file.stat(), bytesMax)
-      for (let count = 1; count > 0; content.add(count)) count = (await file.read(content.room)).bytesRead
+      // Under Yarn's Plug'n'Play, a read without a length reads nothing.
+      for (let count = 1; count > 0; content.add(count))
+        count = (await file.read(content.room, 0, content.room.length, null)).bytesRead
       return content.end(path)
     } finally {
       await file.close()
