@@ -46,10 +46,6 @@ const onlyClient = {
     onLoad({ filter: /src.trust.system-cas\.ts$/ }, () => ({
       contents: "export const systemCas = () => { throw new Error('the client has no CAs of the system') }",
     }))
-    // Only a server offers the channelz service. Without these exports, esbuild drops its handlers.
-    onLoad({ filter: /grpc-js.build.src.channelz\.js$/ }, ({ path }) => ({
-      contents: readFileSync(path, 'utf8').replace(/^exports\.(getChannelz\w+|setup) = \1;$/gm, ''),
-    }))
     // Only round robin, which is left out, needs the leaf.
     onLoad({ filter: /grpc-js.build.src.load-balancer-pick-first\.js$/ }, ({ path }) => ({
       contents: readFileSync(path, 'utf8').replace('exports.LeafLoadBalancer = LeafLoadBalancer;', ''),

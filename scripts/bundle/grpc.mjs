@@ -20,19 +20,31 @@ require('@grpc/grpc-js/build/src/resolver-ip').setup()
 require('@grpc/grpc-js/build/src/load-balancer-pick-first').setup()
 `
 
-/** Stubs for packages that only channelz uses, which the client disables. */
-const UNUSED = new Map([
-  ['@grpc/proto-loader', ''],
-  ['@js-sdsl/ordered-map', 'exports.OrderedMap = class { eraseElementByKey() {} }'],
-])
+/** The client disables channelz, but grpc-js still makes its trackers, and names channels by their IDs in traces. */
+const CHANNELZ = `
+class Tracker {
+  addTrace() {}
+  addCallStarted() {}
+  addCallSucceeded() {}
+  addCallFailed() {}
+  refChild() {}
+  unrefChild() {}
+}
+for (const kind of ['Trace', 'CallTracker', 'ChildrenTracker'])
+  exports['Channelz' + kind] = exports['Channelz' + kind + 'Stub'] = Tracker
+let ids = 0
+for (const kind of ['Channel', 'Subchannel', 'Socket'])
+  exports['registerChannelz' + kind] = (name) => ({ id: ++ids, name, kind: kind.toLowerCase() })
+exports.unregisterChannelzRef = () => {}
+`
 
-/** Stubs for files of grpc-js that only its servers, its own proxy support, service configs and xDS use. */
+/** Stubs for files of grpc-js that only its servers, its own proxy support, channelz, service configs and xDS use. */
 const UNUSED_FILES = new Map([
   [
     './http_proxy',
     'exports.mapProxyName = (target) => ({ target, extraOptions: {} }); exports.getProxiedConnection = async () => null',
   ],
-  ['./admin', ''],
+  ['./channelz', CHANNELZ],
   ['./make-client', ''],
   ['./service-config', ''],
   ['./single-subchannel-channel', ''],
@@ -42,12 +54,11 @@ export const grpcClient = {
   name: 'grpc-client',
   setup({ onResolve, onLoad }) {
     onResolve({ filter: /^@grpc\/grpc-js$/ }, () => ({ path: 'grpc', namespace: 'own' }))
-    onResolve({ filter: /^@/ }, ({ path }) => (UNUSED.has(path) ? { path, namespace: 'own' } : undefined))
     onResolve({ filter: /^\.\// }, ({ path, importer }) =>
       UNUSED_FILES.has(path) && importer.includes('grpc-js') ? { path, namespace: 'own' } : undefined,
     )
     onLoad({ filter: /.*/, namespace: 'own' }, ({ path }) => ({
-      contents: UNUSED.get(path) ?? UNUSED_FILES.get(path) ?? GRPC,
+      contents: UNUSED_FILES.get(path) ?? GRPC,
       resolveDir: '.',
     }))
     // grpc-js reads only its version there.
