@@ -23,7 +23,7 @@ import { missingTool } from '../scripts/tools.mjs'
 import { APPLICATIONS } from './support/applications.mjs'
 import { BenchCluster } from './support/bench-cluster.mjs'
 import { sized } from './support/brief.mjs'
-import { DistantWitness, IDLE_SECONDS } from './support/distant-witness.mjs'
+import { DistantWitness } from './support/distant-witness.mjs'
 import { runLoad } from './support/grpc-load.mjs'
 import { choices, needTools, readOptions, refuse, wordsOf } from './support/options.mjs'
 import { OutageProbe } from './support/outage-probe.mjs'
@@ -170,7 +170,7 @@ async function withPair(kind, hasWitness, probed, measure) {
     if (hasWitness) await witness.waitProtected(cluster)
     const servers = await cluster.leaderFirst()
     await probe.open([servers[probed].target])
-    await delay(1000 * (WARMUP_SECONDS + (hasWitness ? IDLE_SECONDS : 0)))
+    await delay(1000 * WARMUP_SECONDS)
     if (hasWitness) await witness.waitProtected(cluster)
     if (sized(!(await servers[0].isLeader()), false)) throw new Error('the leader changed before the fault')
     return await measure(servers, probe)

@@ -4,11 +4,7 @@ import { freePort } from '../../dist-test/test/support/ports.js'
 import { waitFor } from '../../dist-test/test/support/wait.js'
 import { WITNESS_FLAG } from '../../dist-test/test/support/witness.js'
 import { Workbench } from '../../dist-test/test/support/workbench.js'
-import { sized } from './brief.mjs'
 import { buildGoProgram } from './go-program.mjs'
-
-/** After this time the store has closed an idle connection. A claim then has to connect first, as it mostly must. */
-export const IDLE_SECONDS = sized(6, 0)
 
 export class DistantWitness {
   #env
