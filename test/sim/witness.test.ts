@@ -395,6 +395,7 @@ await playAll({
     await stage.call(holder, KV.put, putOf('k'))
     await stage.serve(stale)
     await reaches(stage, holder, 'unprotected')
+    await stage.until('a new warning', () => /does not protect.*cannot be used/.test(holder.log))
     stage.world.bucket.cut.clear()
     await protectedPair(stage)
   },

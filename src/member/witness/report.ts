@@ -35,14 +35,17 @@ const CAUSES: Readonly<Record<ClaimCause, string>> = {
   behind: 'it is catching up',
 }
 
+/** The log warns once of each of these. */
+type LoggedState = WitnessState | 'alone and failing'
+
 export class WitnessReport {
   readonly #parts: WitnessReportParts
   #unprotectedSinceMs: number | undefined
   #isProblem = false
   /** The state at the last tick, since when it has lasted, and the state of which the log has last warned. */
-  #state: WitnessState | undefined
+  #state: LoggedState | undefined
   #stateSinceMs = 0
-  #warned: WitnessState | undefined
+  #warned: LoggedState | undefined
 
   constructor(parts: WitnessReportParts) {
     this.#parts = parts
@@ -76,7 +79,7 @@ export class WitnessReport {
     const { node, logger, url } = this.#parts
     const status = node.witnessStatus!
     // Without its bucket, a member that is alone would not serve after a restart. That deserves the warning too.
-    const state = status.state === 'alone' && status.isFailing ? 'requests fail' : status.state
+    const state = status.state === 'alone' && status.isFailing ? 'alone and failing' : status.state
     if (state !== this.#state) [this.#state, this.#stateSinceMs] = [state, nowMs]
     this.#isProblem = nowMs - (this.#unprotectedSinceMs ?? nowMs) >= GRACE_MS
     if (state === 'resting' || state === 'protected' || state === 'alone') {
