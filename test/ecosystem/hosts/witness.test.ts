@@ -1,4 +1,5 @@
 // Two machines with a witness, under the unit of deploy/ and its sandbox. The credentials are in /etc/default/etcd.
+// It is nightly because it boots machines, which takes root and a root file system that the gate does not install.
 //
 // Runs: nightly, long
 // Needs: debian machine, moto_server

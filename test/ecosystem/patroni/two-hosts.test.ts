@@ -4,6 +4,8 @@
 // Debian's Patroni 3.0.2 does not serve here. It writes the leader key without a condition if its cache names it as the
 // leader, and so can take the key from its successor when a link heals.
 //
+// It is nightly because the gate installs neither PostgreSQL nor Patroni nor MinIO.
+//
 // Runs: nightly, alone
 // Needs: patroni-4, initdb, minio
 import t from 'tap'
