@@ -468,6 +468,23 @@ await playAll({
   'different objects are not used': isNotUsed([[WITNESS], [`${WITNESS}-2`]], /does not protect.*sees another object/),
   'a witness of only one member is not used': isNotUsed([[WITNESS], []], /does not protect.*without --quorate-witness/),
 
+  async 'the leader that created the record gives it up when its partner loses the flag'(stage) {
+    const { leader, follower } = await startPair(stage)
+    await follower.stop()
+    await stage.serve(follower, stage.flags('new'))
+    await says(stage, leader, /without --quorate-witness/)
+    const { data } = leader.disks
+    const rename = data.rename.bind(data)
+    let tickets = 0
+    data.rename = (from, to) => ((tickets += Number(to.endsWith('tmp00'))), rename(from, to))
+    await sleep(stage, 5000)
+    assert.equal(tickets, 0)
+    follower.kill()
+    await servesNothing(stage, leader)
+    await stage.serve(follower, [...stage.flags('new'), WITNESS])
+    await protectedPair(stage)
+  },
+
   async 'an object that is not a record stays as it is'(stage) {
     const foreign = { bytes: Buffer.from('notes'), tag: 'a' }
     stage.world.bucket.objects.set('s3://bucket/pair/witness', foreign)

@@ -55,7 +55,7 @@ interface Tenure {
   /** The partner's last note. `none`: it runs without a witness. */
   note?: WitnessNote | 'none'
   /** The record for which a ticket may be taken. No change of voters may follow `index`. */
-  offer?: { readonly id: number; readonly index: Index }
+  offer?: { readonly id: number; readonly index: Index } | undefined
   /** Leader: an entry that it has appended under the present voters, so that no former voter has it. */
   freshIndex?: Index | undefined
   /** Follower: whether the last note had another nonce than the record, and the ticks that have brought such a note. */
@@ -273,7 +273,11 @@ export class Witness {
     const requests = this.#requests
     if (raft.isAlone && this.#watch.isBack(this.isStopping)) raft.isAlone = false
     // A partner without the witness would elect this member even if it had lost its disk after a claim.
-    if (!raft.isAlone && tenure.note === 'none' && this.#stored !== undefined) this.#erase()
+    if (!raft.isAlone && tenure.note === 'none') {
+      // The leader that has created the record would take the ticket again.
+      tenure.offer = undefined
+      if (this.#stored !== undefined) this.#erase()
+    }
     if (tenure.isLeader && this.#watch.isOwnLogStalled(partner) && this.#state() === 'protected') {
       raft.trace({ kind: 'witness', step: 'resigned' })
       return resign(raft, ABSTAIN_ELECTIONS * raft.config.electionTicks)
