@@ -85,8 +85,11 @@ const answerEarlierTerm = (raft: Raft, message: Message): void => {
     // silent when neither pre-vote nor the quorum check is on; then a new member with a later term, which may not
     // campaign, is cut off for good.
     raft.send(raft.newMessage(MessageType.MsgAppResp, message.from))
-  } else if (type === MessageType.MsgPreVote) {
-    const response = raft.newMessage(MessageType.MsgPreVoteResp, message.from)
+  } else if (type === MessageType.MsgPreVote || (type === MessageType.MsgVote && !raft.config.preVote)) {
+    // Differs: etcd refuses only a pre-vote. Without pre-vote, a voter that does not know of the candidate yet would
+    // never tell it the term. If both keep campaigning, the candidate stays behind, even if nobody else can win.
+    const refusal = type === MessageType.MsgVote ? MessageType.MsgVoteResp : MessageType.MsgPreVoteResp
+    const response = raft.newMessage(refusal, message.from)
     response.reject = true
     raft.send(response)
   }

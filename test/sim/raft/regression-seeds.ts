@@ -34,4 +34,10 @@ export const REGRESSION_SEEDS: readonly RegressionSeed[] = [
     options: {},
     was: 'a promoted learner with the longest log, which did not know of the commit, could neither stand nor be passed over',
   },
+  {
+    seed: 1_407_473_261,
+    steps: 4000,
+    options: { hasWitness: true },
+    was: 'without pre-vote, the only electable member never learned the later term of a voter that did not know it',
+  },
 ]
