@@ -16,6 +16,7 @@ function setUp() {
     const node = {
       id,
       role: 'follower',
+      leader: NO_MEMBER,
       term: 0,
       transferee: NO_MEMBER,
       lastIndex: 0,
@@ -43,6 +44,7 @@ function setUp() {
   function elect(leader: MemberId): void {
     for (const { node, placement } of members) {
       node.role = node.id === leader ? 'leader' : 'follower'
+      node.leader = leader
       placement.onLeadership(leader, term(++node.term))
     }
   }
@@ -55,7 +57,7 @@ function setUp() {
     clock.tick(ms)
     return members.find(({ node }) => node.role === 'leader')!.node.id
   }
-  return { elect, leaderAfter }
+  return { elect, leaderAfter, members }
 }
 
 t.test('a preferred member gets the leadership, and waits twice as long whenever it has lost it', async (t) => {
@@ -64,4 +66,11 @@ t.test('a preferred member gets the leadership, and waits twice as long whenever
     elect(A)
     t.same([leaderAfter(waitMs), leaderAfter(5000)], [A, PREFERRED], `${waitMs} ms`)
   }
+})
+
+t.test('a follower names the preferred member, since a leader of an earlier release takes its choice', async (t) => {
+  const { elect, leaderAfter, members } = setUp()
+  elect(A)
+  leaderAfter(1000)
+  t.same(members[2]!.placement.successors(), [PREFERRED, C])
 })

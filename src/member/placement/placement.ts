@@ -3,7 +3,7 @@
 
 import { type MemberId, NO_MEMBER, NO_TERM, type Term } from '../../base/index.js'
 import type { Membership } from '../../core/apply/index.js'
-import { EQUAL_RANK, type RaftEvent } from '../../core/raft/index.js'
+import { EQUAL_RANK, type RaftEvent, compareRanks } from '../../core/raft/index.js'
 import type { LinkProbe, Clock, PeerNetwork, LeadershipRank } from '../../env/index.js'
 import { longestConnectedFirst } from '../consensus/connectivity.js'
 import type { DiskFault, LeaderPace } from '../consensus/leader-pace.js'
@@ -122,7 +122,7 @@ export class LeaderPlacement {
 
   /**
    * Returns the connected voters that could take over from the leader, the best first. A follower knows only its own
-   * progress, so it puts itself first or last.
+   * progress, so it puts itself first among its rank, or last of all.
    */
   successors(): readonly MemberId[] {
     const { driver, membership, network, clock } = this.#parts
@@ -133,7 +133,9 @@ export class LeaderPlacement {
     const connected = longestConnectedFirst(network, others)
     if (node.role !== 'leader') {
       const own = ids.filter((id) => id === node.id)
-      return this.#isCurrent(node.stable) ? [...own, ...connected] : [...connected, ...own]
+      const ranked = (voters: readonly MemberId[]): MemberId[] =>
+        voters.toSorted((a, b) => compareRanks(this.rankOf(a), this.rankOf(b)))
+      return this.#isCurrent(node.stable) ? ranked([...own, ...connected]) : [...ranked(connected), ...own]
     }
     const voters = this.#describeVoters([...new Set([...connected, ...others])], clock.monotonicMs())
     return rankForLeaving(voters).flatMap(({ id }) => (connected.includes(id) ? [id] : []))
