@@ -60,6 +60,8 @@ export function buildMemberSetup(
     ...(!('autoCompactionMode' in set) && { autoCompactionRetention: RETENTION }),
     ...set,
     ...derived,
+    // A developer's lone member would take the record of the pair in production.
+    ...(topology.isSingle && { quorateWitness: undefined }),
     dataDir: topology.isSingle ? single : cluster,
   }
   checkedConfig(flags, passed, NON_FLAG_OPTIONS)

@@ -1,0 +1,16 @@
+import t from 'tap'
+import { temporaryDirectory } from '#support/host.js'
+import { deriveCertificates } from './certificates.js'
+import { buildMemberSetup } from './member-setup.js'
+import { topologyOf } from './topology.js'
+
+t.test('only a member with peers uses the witness', async (t) => {
+  const secret = 's'.repeat(32)
+  const certificates = await deriveCertificates([secret], ['a'])
+  const given = { dataDir: temporaryDirectory(t), quorateWitness: 's3://bucket/prefix' }
+  const hasFlag = (peers?: string): boolean => {
+    const topology = topologyOf({ address: 'a:2379', peers, secret })
+    return buildMemberSetup(topology, topology.own!, given, certificates, t.fail).flags.join().includes('witness')
+  }
+  t.same([hasFlag('a:2379,b:2379'), hasFlag()], [true, false])
+})
