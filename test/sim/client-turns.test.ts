@@ -321,6 +321,16 @@ scene('puts with a TTL leave one lease for each key', async (t, { timeline, admi
   t.equal(await leases(), 2, 'a close waits for the revocation')
 })
 
+scene('a revocation does not hold up a close for long when the server is gone', async (t, { timeline, program }) => {
+  const own = program()
+  await own.client.put('key', '', { ttl: 3600 })
+  refuse(own, 'UNAVAILABLE', 'no route', 'LeaseTimeToLive')
+  await own.client.put('key', '')
+  const startMs = timeline.nowMs
+  await own.client.close()
+  t.ok(timeline.nowMs - startMs <= 2000, `${timeline.nowMs - startMs} ms`)
+})
+
 scene('the lease of a put is kept once its client gives it to another write', async (t, stage) => {
   const { client } = stage.program()
   const writes = [

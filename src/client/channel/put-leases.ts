@@ -19,6 +19,8 @@ const BYTES_MAX = 8 * 1024 * 1024
 const ENTRY_BYTES = 200
 /** Maximum number of revocations in flight. Further leases expire. */
 const REVOKING_MAX = 10_000
+/** Each call gives up early. If the server is gone, it would hold up `close` and the program's exit. */
+const CALL = { repeatable: true, timeoutMs: 2000 }
 const { LeaseService, PutRequest, TxnRequest } = etcdserverpb
 
 interface Attachment {
@@ -110,9 +112,9 @@ export class PutLeases {
   async #revokeIfEmpty(id: LeaseId): Promise<void> {
     const { leaseTimeToLive, leaseRevoke } = LeaseService.methods
     const question = Object.assign(new etcdserverpb.LeaseTimeToLiveRequest(), { id, keys: true })
-    const { ttl, keys } = await this.#channel.unary(LeaseService, leaseTimeToLive, question, { repeatable: true })
+    const { ttl, keys } = await this.#channel.unary(LeaseService, leaseTimeToLive, question, CALL)
     if (ttl < 0 || keys.length > 0 || !this.#revocable.has(id)) return
     const request = Object.assign(new etcdserverpb.LeaseRevokeRequest(), { id })
-    await this.#channel.unary(LeaseService, leaseRevoke, request, { repeatable: true })
+    await this.#channel.unary(LeaseService, leaseRevoke, request, CALL)
   }
 }
