@@ -181,6 +181,15 @@ function alterStores(
   }
 }
 
+/** A store that writes the record, and then reports a failure. */
+const landing = (store: WitnessStore): Partial<WitnessStore> => ({
+  swap: async (name, ...rest) => {
+    const isDone = await store.swap(name, ...rest)
+    if (name === 'witness') throw new Error('bad gateway')
+    return isDone
+  },
+})
+
 /** The follower restarts with a copy of the bucket, under another URL or behind another endpoint. */
 const meetsCopy =
   (keepsUrl: boolean): Script =>
@@ -258,6 +267,15 @@ await playAll({
     stage.world.bucket.cut.add(pair.leader.host)
     await timed(stage, 2000, 'the pause', () => stage.put(pair.follower, 'alone'))
     await servesNothing(stage, pair.leader)
+  },
+
+  async 'the follower serves when the leader has a stalled disk, and does not reach the bucket'(stage) {
+    const { leader, follower } = await startPair(stage)
+    stage.world.bucket.cut.add(leader.host)
+    await says(stage, leader, /cannot be used/)
+    const end = leader.disks.stall()
+    await timed(stage, 4500, 'the pause', () => stage.call(follower, KV.put, putOf('alone')))
+    end()
   },
 
   async 'a link that flaps causes ever fewer pauses'(stage) {
@@ -547,10 +565,27 @@ await playAll({
     await servesNothing(stage, follower)
   },
 
+  async 'a founder that starts empty with its first flags leaves the record to its partner'(stage) {
+    const [founder] = (await stage.bootstrapOnce(1, 'new', WITNESS)) as [Machine]
+    const partner = stage.newMachine()
+    partner.start([...stage.flags('join'), WITNESS])
+    await protectedPair(stage)
+    founder.wipe()
+    await stage.put(partner, 'alone')
+    cutLink(stage, { leader: partner, follower: founder })
+    await stage.serve(founder)
+    await sleep(stage, 10_000)
+    founder.wipe()
+    await stage.call(partner, KV.put, putOf('k'))
+  },
+
   async 'a stray cluster of one with the same prefix does not stop the holder'(stage) {
     const { holder, stale } = await leaveAlone(stage)
     const stray = stage.newMachine()
     await stage.serve(stray, [...stage.flags('new', [stray]), WITNESS])
+    await stage.put(stray, 'k')
+    stray.kill()
+    await stage.serve(stray)
     await sleep(stage, 20_000)
     await stage.call(holder, KV.put, putOf('k'))
     await stage.serve(stale)
@@ -567,15 +602,17 @@ await playAll({
     await stage.call(leader, KV.put, putOf('k'))
   },
 
+  async 'a claim that lands, but reports a failure, is repeated with pauses'(stage) {
+    const { leader, follower } = await startPair(stage)
+    alterStores(stage, landing)
+    for (const machine of [leader, follower]) machine.kill()
+    follower.startOnce()
+    await sleep(stage, 60_000)
+    assert(stage.world.bucket.requests < 200, `${stage.world.bucket.requests} requests`)
+  },
+
   async 'a rewrite that lands, but reports a failure, causes no loop'(stage) {
     const { follower } = await startPair(stage)
-    const landing = (store: WitnessStore): Partial<WitnessStore> => ({
-      swap: async (name, ...rest) => {
-        const isDone = await store.swap(name, ...rest)
-        if (name === 'witness') throw new Error('bad gateway')
-        return isDone
-      },
-    })
     alterStores(stage, landing)
     follower.kill()
     await stage.serve(follower)

@@ -27,6 +27,9 @@ export class RequestTracker {
   readonly #config: WitnessConfig
   /** The tag of a swap that has not succeeded, or '' for none. It may still do so while the witness has that tag. */
   #doubtfulTag: string | undefined
+  /** Swaps in a row that have failed, and the nonce of the last. Each may have landed, so that the next read succeeds. */
+  #failedSwaps = 0
+  #failedNonce = 0
   #hasSaveFailed = false
   #ticks = 0
   #swapTicks = 0
@@ -69,6 +72,8 @@ export class RequestTracker {
     if (request.kind === 'swap') {
       this.#swapTicks = this.#ticks - tick
       this.#doubtfulTag = response === 'done' ? undefined : (request.tag ?? '')
+      this.#failedSwaps = response === 'done' ? 0 : this.#failedSwaps + Number(response === 'failed')
+      this.#failedNonce = request.record.nonce
       // Also after a failure: a rewrite that lands all the same would otherwise be due again at once.
       this.#writeTick = this.#ticks
       if (response === 'done') this.seen = { tag: undefined, record: request.record }
@@ -82,6 +87,7 @@ export class RequestTracker {
   #onRead(read: RecordRead): void {
     if (read.tag !== this.seen?.tag) this.#changedTick = this.#ticks
     if ((read.tag ?? '') !== this.#doubtfulTag) this.#doubtfulTag = undefined
+    if (!this.isInDoubt && read.record?.nonce !== this.#failedNonce) this.#failedSwaps = 0
     this.seen = read
     this.#readTick = this.#ticks
   }
@@ -93,7 +99,8 @@ export class RequestTracker {
 
   /** The first failure may only mean that an idle connection was closed, so it causes no pause. */
   maySend(isUrgent: boolean): boolean {
-    const pauseTicks = Math.min(2 ** (this.failures - 1) - 1, this.#pollTicks(isUrgent) / URGENT_POLLS)
+    const failures = Math.max(this.failures, this.#failedSwaps)
+    const pauseTicks = Math.min(2 ** (failures - 1) - 1, this.#pollTicks(isUrgent) / URGENT_POLLS)
     return this.pending === undefined && this.#ticks - this.#failedTick >= pauseTicks
   }
 

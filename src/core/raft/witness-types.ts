@@ -26,6 +26,8 @@ export interface Ticket {
 
 export interface WitnessConfig {
   readonly clusterId: ClusterId
+  /** Whether the store had been written to when this process started, as that of a restored member has. */
+  readonly hasHistory: boolean
   /** Ticks between two reads of the record while nothing happens. */
   readonly pollTicks: number
   /** Ticks after which a request is given up. Repeated failures lengthen it. */

@@ -278,7 +278,7 @@ export class Witness {
       tenure.offer = undefined
       if (this.#stored !== undefined) this.#erase()
     }
-    if (tenure.isLeader && this.#watch.isOwnLogStalled(partner) && this.#state() === 'protected') {
+    if (tenure.isLeader && this.#watch.isOwnLogStalled(partner) && this.#couldPartnerClaim()) {
       raft.trace({ kind: 'witness', step: 'resigned' })
       return resign(raft, ABSTAIN_ELECTIONS * raft.config.electionTicks)
     }
@@ -302,13 +302,16 @@ export class Witness {
   /**
    * The only voter of a cluster makes sure, once, that nobody can claim the record. It may have been restored from a
    * backup of a pair, whose other member would serve beside it as soon as its machine is switched on.
+   *
+   * An empty member leaves the record alone. It may be the pair's founder, which has lost its disk and still has the
+   * flags of its first start. The record then belongs to the partner, which has all the data.
    */
   #retireRecord(): void {
     const { members, role, id } = this.#raft
     const requests = this.#requests
     const isOnlyVoter = members.voters.length === 1 && members.voters[0] === id && members.outgoing.length === 0
     if (role !== 'leader' || !isOnlyVoter || !this.#isSettled() || this.#now().hasRetired === true) return
-    if (!requests.maySend(false)) return
+    if (!this.#config.hasHistory || !requests.maySend(false)) return
     if (requests.seen === undefined || requests.isStale) requests.send({ kind: 'read' }, 'read')
     else if ((requests.seen.record?.holder ?? 'new') === 'new') this.#now().hasRetired = true
     else this.#create()
@@ -440,6 +443,13 @@ export class Witness {
   #hasPartnerTicket(): boolean {
     const { note } = this.#now()
     return typeof note === 'object' && note.id === this.#ticket?.id
+  }
+
+  /** Holds also while this member's own requests fail. */
+  #couldPartnerClaim(): boolean {
+    const { note } = this.#now()
+    const isHolder = this.#raft.isAlone || this.#requests.seen?.record?.holder === this.#raft.id
+    return !isHolder && this.#hasPartnerTicket() && typeof note === 'object' && note.nonce !== 0
   }
 
   #seesOtherVersion(): boolean {

@@ -58,6 +58,7 @@ interface Recovered {
 
 interface NodeParts extends Recovered {
   readonly membership: Membership
+  readonly store: { readonly revision: number }
   readonly random: Random
   readonly witnessStore?: WitnessStore | undefined
   readonly tickets?: TicketStorage | undefined
@@ -65,7 +66,7 @@ interface NodeParts extends Recovered {
 
 /** Creates the Raft node. It starts at the backend's applied index, with the membership as of that index. */
 export function startNode(
-  { openedLog, applied, membership, random, witnessStore, tickets }: NodeParts,
+  { openedLog, applied, membership, store, random, witnessStore, tickets }: NodeParts,
   options: {
     readonly heartbeatMs: number
     readonly electionTicks: number
@@ -95,6 +96,7 @@ export function startNode(
       random,
       witness: witnessStore && {
         clusterId: openedLog.clusterId,
+        hasHistory: store.revision > 1,
         pollTicks: Math.ceil(WITNESS_POLL_MS / options.heartbeatMs),
         timeoutTicks: Math.ceil(WITNESS_TIMEOUT_MS / options.heartbeatMs),
       },
