@@ -26,13 +26,23 @@ export const explainS3Error = (url: string, permission: string, cause: unknown, 
   const error = cause as ServiceError
   // Google Cloud Storage refuses checksums with 412.
   const isUnknown = hasChecksum && (hasStatus(error, 400, 411, 412, 501) || error.name === 'SignatureDoesNotMatch')
-  const advice = isUnknown ? CHECKSUM_ADVICE : isUnreached(error) ? PROXY_ADVICE : ''
-  return new Error(`${url}: ${reasonOf(permission, error)}${advice}`, { cause })
+  return new Error(`${url}: ${reasonOf(permission, error)}${isUnknown ? CHECKSUM_ADVICE : adviceOf(error)}`, { cause })
 }
 
 const CHECKSUM_ADVICE =
   '; for a store that does not know checksums of requests, set AWS_REQUEST_CHECKSUM_CALCULATION=when_required'
-const PROXY_ADVICE = '; where only a proxy leads out, set HTTPS_PROXY'
+
+/** Returns the remedy for a request that has not reached the store, or ''. */
+function adviceOf(error: ServiceError): string {
+  const { code, message = '' } = error
+  if (isUnreached(error)) return '; where only a proxy leads out, set HTTPS_PROXY'
+  if (code === 'ERR_INVALID_URL' || isPlainStore(error))
+    return '; the endpoint in AWS_ENDPOINT_URL_S3 must begin with http:// or https://, whichever the store speaks'
+  return message.includes('unknown authority') ? '; name the file of a private CA in AWS_CA_BUNDLE' : ''
+}
+
+const isPlainStore = ({ message = '' }: ServiceError): boolean =>
+  /wrong version number|packet length too long/.test(message)
 
 /** Reports whether the host did not respond, not even to refuse the connection. */
 const isUnreached = ({ code = '', message = '' }: ServiceError): boolean =>
@@ -54,6 +64,7 @@ const reasonOf = (permission: string, error: ServiceError): string => {
     case 'SignatureDoesNotMatch':
       return `the credentials are wrong (${name})`
   }
+  if (isPlainStore(error)) return 'the store does not speak TLS'
   // The missing permission is for the KMS key, not for the bucket. S3's own message names it.
   if (hasStatus(error, 403) && message.includes('kms:')) return `${name}: ${message}`
   if (name === 'RequestTimeTooSkewed') return `the clock of this machine is wrong (${name})`

@@ -443,7 +443,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     process.env.AWS_ENDPOINT_URL_S3 = url
     process.env.AWS_MAX_ATTEMPTS = '1'
     await rejects(t, (await open('x')).list(), {
-      message: /^s3:\/\/backups\/x: .*: x509: certificate signed by unknown authority/,
+      message: /^s3:\/\/backups\/x: .*: x509: certificate signed by unknown authority.*; name .* AWS_CA_BUNDLE/,
     })
     const env = { ...environment, AWS_ENDPOINT_URL_S3: url, AWS_CA_BUNDLE: lab.path('ca.crt') }
     const listed = run(process.execPath, [PROGRAM, 'backup', 'list', '--from', 's3://backups/x'], { env })

@@ -197,6 +197,14 @@ t.test('calls name missing credentials and CAs, and use them once they exist', a
   t.match(s3.requests[0]!.headers.authorization, /Credential=filed\//)
 })
 
+t.test('an endpoint with a wrong scheme, or none, is named as the cause', async (t) => {
+  for (const scheme of ['', 'https://']) {
+    const s3 = await mock(t)
+    process.env.AWS_ENDPOINT_URL_S3 = `${scheme}127.0.0.1:${s3.port}`
+    await rejects(t, s3.read(), { message: /^[^\n]*; the endpoint in AWS_ENDPOINT_URL_S3 must begin with http:/ })
+  }
+})
+
 t.test("the region in the store's refusal holds for further requests", async (t) => {
   const s3 = await mock(t)
   s3.answer = refusal(400, 'AuthorizationHeaderMalformed', '<Region>eu-west-1</Region>')
