@@ -565,6 +565,19 @@ await playAll({
     await servesNothing(stage, follower)
   },
 
+  async 'an old copy of a removed member does not serve beside the remaining one'(stage) {
+    const { leader, follower } = await startPair(stage)
+    await sleep(stage, 6000)
+    const copy = await follower.disks.copy()
+    await stage.call(leader, CLUSTER.memberRemove, removal(idOf(follower)))
+    await sleep(stage, 3000)
+    follower.kill()
+    follower.disks = copy
+    cutLink(stage, { leader, follower })
+    follower.startOnce()
+    await servesNothing(stage, follower)
+  },
+
   async 'a founder that starts empty with its first flags leaves the record to its partner'(stage) {
     const [founder] = (await stage.bootstrapOnce(1, 'new', WITNESS)) as [Machine]
     const partner = stage.newMachine()

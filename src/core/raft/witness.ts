@@ -84,6 +84,7 @@ export class Witness {
   #changedAt: Index
   #hasHeardSinceRead = false
   #neededClaim = false
+  #hadPartner = false
 
   constructor(raft: Raft, config: WitnessConfig, { ticket, entries }: RaftState) {
     this.#raft = raft
@@ -269,6 +270,7 @@ export class Witness {
     const raft = this.#raft
     const partner = raft.peers.get(this.#partner())
     if (partner === undefined) return this.#retireRecord()
+    this.#hadPartner = true
     const tenure = this.#now()
     const requests = this.#requests
     if (raft.isAlone && this.#watch.isBack(this.isStopping)) raft.isAlone = false
@@ -303,7 +305,7 @@ export class Witness {
    * The only voter of a cluster makes sure, once, that nobody can claim the record. It may have been restored from a
    * backup of a pair, whose other member would serve beside it as soon as its machine is switched on.
    *
-   * An empty member leaves the record alone. It may be the pair's founder, which has lost its disk and still has the
+   * A member that has started empty and alone leaves the record as it is. It may be the pair's founder, which has lost its disk and still has the
    * flags of its first start. The record then belongs to the partner, which has all the data.
    */
   #retireRecord(): void {
@@ -311,7 +313,7 @@ export class Witness {
     const requests = this.#requests
     const isOnlyVoter = members.voters.length === 1 && members.voters[0] === id && members.outgoing.length === 0
     if (role !== 'leader' || !isOnlyVoter || !this.#isSettled() || this.#now().hasRetired === true) return
-    if (!this.#config.hasHistory || !requests.maySend(false)) return
+    if (!(this.#config.hasHistory || this.#hadPartner) || !requests.maySend(false)) return
     if (requests.seen === undefined || requests.isStale) requests.send({ kind: 'read' }, 'read')
     else if ((requests.seen.record?.holder ?? 'new') === 'new') this.#now().hasRetired = true
     else this.#create()
