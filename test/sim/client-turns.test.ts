@@ -321,14 +321,18 @@ scene('puts with a TTL leave one lease for each key', async (t, { timeline, admi
   t.equal(await leases(), 2, 'a close waits for the revocation')
 })
 
-scene('a revocation does not hold up a close for long when the server is gone', async (t, { timeline, program }) => {
+scene('a revocation is given up after 2 s, since it keeps the program alive', async (t, { timeline, program }) => {
   const own = program()
   await own.client.put('key', '', { ttl: 3600 })
-  refuse(own, 'UNAVAILABLE', 'no route', 'LeaseTimeToLive')
+  const attemptsMs: number[] = []
+  own.before = (method) => {
+    if (method !== 'LeaseTimeToLive') return
+    attemptsMs.push(timeline.nowMs)
+    throw new EtcdError('UNAVAILABLE', 'no route')
+  }
   await own.client.put('key', '')
-  const startMs = timeline.nowMs
-  await own.client.close()
-  t.ok(timeline.nowMs - startMs <= 2000, `${timeline.nowMs - startMs} ms`)
+  await timeline.sleep(20_000)
+  t.ok(attemptsMs.at(-1)! - attemptsMs[0]! <= 2000, String(attemptsMs))
 })
 
 scene('the lease of a put is kept once its client gives it to another write', async (t, stage) => {
