@@ -44,6 +44,8 @@ export class ObjectStorage {
   hold: (line: string) => Promise<void> | undefined = () => undefined
   readonly #port: number
   readonly #rules: AmazonRules | undefined
+  /** The last conditional write. moto checks a condition and writes in two steps, so two at once could both succeed. */
+  #lastConditional: Promise<void> = Promise.resolve()
   readonly #server = createServer((incoming, response) => {
     const line = `${incoming.method} ${incoming.url} ${incoming.headers.authorization ?? ''}`
     this.requests.push(line)
@@ -145,9 +147,12 @@ export class ObjectStorage {
     return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`
   }
 
-  /** The server's own address. The proxy hides how that treats connections, and the witness keeps one open. */
+  /**
+   * The server's own address. The proxy hides how that treats connections, and the witness keeps one open. Only moto
+   * stays behind the proxy, without which its conditions are not atomic.
+   */
   get directUrl(): string {
-    return `http://127.0.0.1:${this.#port}`
+    return this.#rules === undefined ? `http://127.0.0.1:${this.#port}` : this.url
   }
 
   /**
@@ -186,7 +191,10 @@ export class ObjectStorage {
       }
     })
     onward.on('error', () => response.destroy())
-    onward.end(body)
+    const isConditional = method === 'PUT' && ('if-match' in headers || 'if-none-match' in headers)
+    if (this.#rules === undefined || !isConditional) return void onward.end(body)
+    const answered = new Promise<void>((resolve) => onward.once('response', () => resolve()).once('close', resolve))
+    this.#lastConditional = this.#lastConditional.then(() => (onward.end(body), answered))
   }
 }
 
