@@ -181,6 +181,12 @@ function alterStores(
   }
 }
 
+function editRecord({ world: { bucket } }: Stage, field: RegExp, replacement: string): void {
+  const name = 's3://bucket/pair/witness'
+  const text = Buffer.from(bucket.objects.get(name)!.bytes).toString()
+  bucket.objects.set(name, { bytes: Buffer.from(text.replace(field, replacement)), tag: 'edited' })
+}
+
 /** A store that writes the record, and then reports a failure. */
 const landing = (store: WitnessStore): Partial<WitnessStore> => ({
   swap: async (name, ...rest) => {
@@ -578,6 +584,57 @@ await playAll({
     await servesNothing(stage, follower)
   },
 
+  async 'an old copy from the time of the pair does not serve beside three voters'(stage) {
+    const { leader, follower } = await startPair(stage)
+    await sleep(stage, 6000)
+    const copy = await follower.disks.copy()
+    const third = stage.newMachine()
+    third.start([...stage.flags('join'), WITNESS])
+    await reaches(stage, leader, 'resting')
+    await sleep(stage, 3000)
+    follower.kill()
+    follower.disks = copy
+    for (const other of [leader, third]) cutLink(stage, { leader: other, follower })
+    follower.startOnce()
+    await servesNothing(stage, follower)
+  },
+
+  async 'a force that is refused leaves the record to the holder'(stage) {
+    const [first, second, removed] = (await stage.bootstrapOnce(3, 'new', WITNESS)) as [Machine, Machine, Machine]
+    await sleep(stage, 6000)
+    await stage.retry(first, CLUSTER.memberRemove, removal(idOf(removed)))
+    await stage.exit(removed)
+    const { leader, follower } = await protectedPair(stage, [first, second])
+    follower.kill()
+    await stage.put(leader, 'alone')
+    removed.startOnce([...removed.flags, '--force-new-cluster'])
+    assert.match(await stage.exit(removed), /is in no cluster/)
+    await sleep(stage, 10_000)
+    await stage.call(leader, KV.put, putOf('k'))
+  },
+
+  async 'a holder stops when a clone of it has claimed the record'(stage) {
+    const { holder } = await leaveAlone(stage)
+    // A real clone would serve beside it for some seconds, which the simulator reports.
+    editRecord(stage, /"term":\d+/, '"term":99')
+    await servesNothing(stage, holder)
+  },
+
+  async 'a leader warns when a pair with the same cluster ID has taken the record'(stage) {
+    const { leader } = await startPair(stage)
+    await sleep(stage, 3000)
+    editRecord(stage, /"id":\d+/, '"id":7')
+    await stage.until('a warning', () => leader.log.includes('somebody else has written to the witness'))
+    await protectedPair(stage)
+  },
+
+  async 'a holder warns when its record is deleted'(stage) {
+    const { holder } = await leaveAlone(stage)
+    stage.world.bucket.deleteRecord()
+    await sleep(stage, 15_000)
+    assert.match(holder.log, /does not protect.*would not serve after a restart: its record .* was deleted/)
+  },
+
   async 'a founder that starts empty with its first flags leaves the record to its partner'(stage) {
     const [founder] = (await stage.bootstrapOnce(1, 'new', WITNESS)) as [Machine]
     const partner = stage.newMachine()
@@ -587,18 +644,20 @@ await playAll({
     await stage.put(partner, 'alone')
     cutLink(stage, { leader: partner, follower: founder })
     await stage.serve(founder)
+    await stage.put(founder, 'k')
+    founder.kill()
+    await stage.serve(founder)
     await sleep(stage, 10_000)
     founder.wipe()
     await stage.call(partner, KV.put, putOf('k'))
   },
 
-  async 'a stray cluster of one with the same prefix does not stop the holder'(stage) {
+  async 'a trial restore with the same prefix does not stop the holder'(stage) {
     const { holder, stale } = await leaveAlone(stage)
     const stray = stage.newMachine()
+    await restoreMember(stage, stray, await saveSnapshot(stage, holder), 'trial', [stray])
     await stage.serve(stray, [...stage.flags('new', [stray]), WITNESS])
-    await stage.put(stray, 'k')
-    stray.kill()
-    await stage.serve(stray)
+    await says(stage, holder, /its record .* was deleted or replaced/)
     await sleep(stage, 20_000)
     await stage.call(holder, KV.put, putOf('k'))
     await stage.serve(stale)

@@ -31,7 +31,7 @@ export type RaftEvent =
   | { readonly kind: 'transfer'; readonly target: MemberId; readonly phase: 'started' | 'timeoutNow' | 'aborted' }
   | { readonly kind: 'malformedMessage'; readonly from: MemberId; readonly type: number }
   /** `lost`: the record no longer names this member, which was alone. `resigned`: this leader's log has stalled. */
-  | { readonly kind: 'witness'; readonly step: 'released' | 'lost' | 'resigned' }
+  | { readonly kind: 'witness'; readonly step: 'released' | 'lost' | 'resigned' | 'replaces' }
   | { readonly kind: 'witness'; readonly step: 'claimed'; readonly cause: ClaimCause }
 
 export type ConfChangeRefusal = 'pending' | 'joint' | 'not joint' | 'alone'

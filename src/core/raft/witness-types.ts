@@ -26,8 +26,8 @@ export interface Ticket {
 
 export interface WitnessConfig {
   readonly clusterId: ClusterId
-  /** Whether the store had been written to when this process started, as that of a restored member has. */
-  readonly hasHistory: boolean
+  /** Whether the cluster began empty, and has never had another member than this one. */
+  readonly isLoneFounder: () => boolean
   /** Ticks between two reads of the record while nothing happens. */
   readonly pollTicks: number
   /** Ticks after which a request is given up. Repeated failures lengthen it. */
@@ -81,4 +81,6 @@ export interface WitnessStatus {
   /** Whether the last request has failed. A member that is alone stays so. */
   readonly isFailing: boolean
   readonly hasTicket: boolean
+  /** Whether the last read has shown the record on the ticket. A member that is alone stays so without it. */
+  readonly hasRecord: boolean
 }

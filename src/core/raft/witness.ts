@@ -84,7 +84,6 @@ export class Witness {
   #changedAt: Index
   #hasHeardSinceRead = false
   #neededClaim = false
-  #hadPartner = false
 
   constructor(raft: Raft, config: WitnessConfig, { ticket, entries }: RaftState) {
     this.#raft = raft
@@ -179,6 +178,8 @@ export class Witness {
   /** Called when the configuration change at `index` has been applied. */
   onMembersChanged(index: Index): void {
     this.#now().freshIndex = undefined
+    this.#now().hasRetired = false
+    if (this.#partner() === NO_MEMBER) this.#requests.isStale = true
     const ticket = this.#stored
     if (ticket !== undefined && index > ticket.index && this.#partner() !== ticket.partner) this.#erase()
   }
@@ -209,8 +210,9 @@ export class Witness {
     const isOwn = record.id === this.#ticket?.id
     // Nobody can claim such a record. It may come from a trial restore, which must not stop the cluster that serves.
     const isStray = record.holder === 'new' && record.clusterId !== this.#config.clusterId
-    // An operator has forced the partner into a new cluster, or restored a pair. Two clusters must not serve.
-    if (raft.isAlone && !isStray && !(isOwn && record.holder === raft.id)) {
+    // An operator has forced the partner into a new cluster, restored a pair, or started a clone of this member. Two
+    // clusters must not serve.
+    if (raft.isAlone && !isStray && !(isOwn && record.holder === raft.id && record.term === raft.term)) {
       raft.isAlone = false
       raft.trace({ kind: 'witness', step: 'lost' })
     }
@@ -270,7 +272,6 @@ export class Witness {
     const raft = this.#raft
     const partner = raft.peers.get(this.#partner())
     if (partner === undefined) return this.#retireRecord()
-    this.#hadPartner = true
     const tenure = this.#now()
     const requests = this.#requests
     if (raft.isAlone && this.#watch.isBack(this.isStopping)) raft.isAlone = false
@@ -302,21 +303,23 @@ export class Witness {
   }
 
   /**
-   * The only voter of a cluster makes sure, once, that nobody can claim the record. It may have been restored from a
-   * backup of a pair, whose other member would serve beside it as soon as its machine is switched on.
+   * The leader of a cluster that is not a pair makes sure, once, that nobody can claim the record. Otherwise a member of
+   * an earlier pair would serve beside it: on an old copy of its disk, or because this cluster was restored.
    *
-   * A member that has started empty and alone leaves the record as it is. It may be the pair's founder, which has lost its disk and still has the
-   * flags of its first start. The record then belongs to the partner, which has all the data.
+   * A lone founder leaves the record as it is. It may have grown into a pair, lost its disk, and started again with its
+   * first flags. The record then belongs to the partner, which has all the data.
    */
   #retireRecord(): void {
-    const { members, role, id } = this.#raft
+    const { members, role, id, log } = this.#raft
     const requests = this.#requests
-    const isOnlyVoter = members.voters.length === 1 && members.voters[0] === id && members.outgoing.length === 0
-    if (role !== 'leader' || !isOnlyVoter || !this.#isSettled() || this.#now().hasRetired === true) return
-    if (!(this.#config.hasHistory || this.#hadPartner) || !requests.maySend(false)) return
-    if (requests.seen === undefined || requests.isStale) requests.send({ kind: 'read' }, 'read')
-    else if ((requests.seen.record?.holder ?? 'new') === 'new') this.#now().hasRetired = true
-    else this.#create()
+    if (role !== 'leader' || !members.voters.includes(id) || members.outgoing.length > 0 || !this.#isSettled()) return
+    if (this.#now().hasRetired === true || !requests.maySend(false) || this.#config.isLoneFounder()) return
+    if (requests.seen === undefined || requests.isStale) return requests.send({ kind: 'read' }, 'read')
+    const { record } = requests.seen
+    // A leader of three may have been removed without knowing. The record of the remaining pair is then ahead of its log.
+    const isEarlier = record?.clusterId === this.#config.clusterId && record.index <= log.applied
+    if ((record?.holder ?? 'new') !== 'new' && (isEarlier || members.voters.length === 1)) this.#create()
+    else this.#now().hasRetired = true
   }
 
   #swap(purpose: Purpose, next: Omit<WitnessRecord, 'nonce'>): true {
@@ -355,7 +358,17 @@ export class Witness {
       requests.send({ kind: 'save', ticket: this.#stored }, 'save')
       return true
     }
-    if (this.#mayCreate(record)) return this.#create()
+    if (this.#mayCreate(record)) {
+      // Two pairs with one cluster ID would take turns in silence.
+      if (
+        record !== undefined &&
+        this.#ticket !== undefined &&
+        record.holder !== 'new' &&
+        record.id !== this.#ticket.id
+      )
+        raft.trace({ kind: 'witness', step: 'replaces' })
+      return this.#create()
+    }
     if (record === undefined) return false
     const isOld = committed > record.index && requests.isUnwrittenFor(RENEWAL_POLLS)
     if ((record.holder !== 'free' || isOld) && this.#mayRelease(record))
@@ -450,8 +463,11 @@ export class Witness {
   /** Holds also while this member's own requests fail. */
   #couldPartnerClaim(): boolean {
     const { note } = this.#now()
-    const isHolder = this.#raft.isAlone || this.#requests.seen?.record?.holder === this.#raft.id
-    return !isHolder && this.#hasPartnerTicket() && typeof note === 'object' && note.nonce !== 0
+    const { seen } = this.#requests
+    if (this.#raft.isAlone || !this.#hasPartnerTicket() || typeof note !== 'object' || note.nonce === 0) return false
+    if (seen === undefined) return true
+    const { record } = seen
+    return record?.id === note.id && (record.holder === 'free' || record.holder === this.#partner())
   }
 
   #seesOtherVersion(): boolean {
@@ -486,7 +502,9 @@ export class Witness {
 
   get status(): WitnessStatus {
     const hasTicket = this.#ticket !== undefined
-    return { state: this.#state(), partner: this.#partner(), isFailing: this.#requests.failures > 0, hasTicket }
+    const { failures, seen } = this.#requests
+    const hasRecord = hasTicket && seen?.record?.id === this.#ticket?.id
+    return { state: this.#state(), partner: this.#partner(), isFailing: failures > 0, hasTicket, hasRecord }
   }
 
   #state(): WitnessState {

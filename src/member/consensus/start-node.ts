@@ -58,15 +58,15 @@ interface Recovered {
 
 interface NodeParts extends Recovered {
   readonly membership: Membership
-  readonly store: { readonly revision: number }
   readonly random: Random
   readonly witnessStore?: WitnessStore | undefined
   readonly tickets?: TicketStorage | undefined
+  readonly beganEmpty?: boolean
 }
 
 /** Creates the Raft node. It starts at the backend's applied index, with the membership as of that index. */
 export function startNode(
-  { openedLog, applied, membership, store, random, witnessStore, tickets }: NodeParts,
+  { openedLog, applied, membership, random, witnessStore, tickets, beganEmpty = false }: NodeParts,
   options: {
     readonly heartbeatMs: number
     readonly electionTicks: number
@@ -96,7 +96,7 @@ export function startNode(
       random,
       witness: witnessStore && {
         clusterId: openedLog.clusterId,
-        hasHistory: store.revision > 1,
+        isLoneFounder: () => beganEmpty && membership.members().length === 1 && membership.removedIds().length === 0,
         pollTicks: Math.ceil(WITNESS_POLL_MS / options.heartbeatMs),
         timeoutTicks: Math.ceil(WITNESS_TIMEOUT_MS / options.heartbeatMs),
       },

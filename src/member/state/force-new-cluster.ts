@@ -19,12 +19,14 @@ class CannotStandAlone extends Error {
  * Returns the state to start with. The whole log is kept and committed, because the lost members may have acknowledged
  * any of it. Differs: etcd drops the entries that are not known to be committed. All changes become durable in one
  * write; if a crash interrupts it, the next start discards them (`withoutInterruptedForce`).
+ * `beforeChange` runs once it is clear that this member can be forced.
  * @throws CannotStandAlone
  */
 export async function forceNewCluster(
   openedLog: OpenedMemberLog,
   { applied, membership }: Pick<LoadedState, 'applied' | 'membership'>,
   logger: Logger,
+  beforeChange?: () => Promise<void>,
 ): Promise<OpenedMemberLog> {
   const { memberId, clusterId, log, recovered } = openedLog
   const commit = recoveredCommit(recovered, applied.index)
@@ -37,6 +39,7 @@ export async function forceNewCluster(
     kept.filter((entry) => entry.index > applied.index),
   )
   const changes = changesFor(memberId, members, logEndOf(recovered, commit))
+  await beforeChange?.()
   const last = kept.at(-1)?.index ?? commit
   logger.info('forcing restart member', {
     'cluster-id': hexId(clusterId),

@@ -72,6 +72,8 @@ export class WitnessReport {
       eventHistory.did('claimed the witness, and serves alone', { ...fields, cause: CAUSES[event.cause] })
     else if (event.step === 'released') eventHistory.did('released the witness; writes need both members', fields)
     else if (event.step === 'resigned') eventHistory.did('resigned, because the log has stalled', fields)
+    else if (event.step === 'replaces')
+      logger.warn('somebody else has written to the witness; give each cluster its own prefix', { url })
     else logger.warn('stopped serving alone, because the record of the witness was replaced', { url })
   }
 
@@ -79,7 +81,8 @@ export class WitnessReport {
     const { node, logger, url } = this.#parts
     const status = node.witnessStatus!
     // Without its bucket, a member that is alone would not serve after a restart. That deserves the warning too.
-    const state = status.state === 'alone' && status.isFailing ? 'alone and failing' : status.state
+    const state =
+      status.state === 'alone' && (status.isFailing || !status.hasRecord) ? 'alone and failing' : status.state
     if (state !== this.#state) [this.#state, this.#stateSinceMs] = [state, nowMs]
     this.#isProblem = nowMs - (this.#unprotectedSinceMs ?? nowMs) >= GRACE_MS
     if (state === 'resting' || state === 'protected' || state === 'alone') {
@@ -101,7 +104,9 @@ export class WitnessReport {
     switch (state) {
       case 'alone': {
         const text = `it serves without ${partner}, so new writes are on one disk until ${partner} has caught up`
-        return status.isFailing ? `${text}; it would not serve after a restart: ${requests.failure}` : text
+        if (!status.isFailing && status.hasRecord) return text
+        const cause = status.isFailing ? requests.failure : `its record in ${url} was deleted or replaced`
+        return `${text}; it would not serve after a restart: ${cause}`
       }
       case 'held by partner':
         return node.leader === status.partner

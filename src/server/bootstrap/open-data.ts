@@ -99,12 +99,13 @@ export async function openData(
   if (state.applied.index > hardState.commit)
     await openedLog.log.append({ ...hardState, commit: state.applied.index }, [])
   const whole = withoutInterruptedForce(openedLog, state.applied.index)
-  const isForced = config.forceNewCluster && !openedLog.isNew
-  if (isForced && witnessStore !== undefined) {
+  if (!config.forceNewCluster || openedLog.isNew) return { store, backend, state, openedLog: whole }
+  const leaveWitness = async (): Promise<void> => {
+    if (witnessStore === undefined) return
     await takeWitnessFromPartner(witnessStore, openedLog.clusterId, env)
     if (dataDir.isOnDisk) await eraseTicket(dataDir.fs, config.snapDir)
   }
-  return { store, backend, state, openedLog: isForced ? await forceNewCluster(whole, state, env.logger) : whole }
+  return { store, backend, state, openedLog: await forceNewCluster(whole, state, env.logger, leaveWitness) }
 }
 
 /** Returns a function that loads the state of a received snapshot. Pass the same `onRows` as to `openData`. */

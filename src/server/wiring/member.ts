@@ -393,6 +393,7 @@ export class MemberWiring {
       network,
       witnessStore: this.#context.witnessStore,
       tickets,
+      beganEmpty: dataDir.origin === 'empty',
       login,
       versionMark,
       keptDatabase,

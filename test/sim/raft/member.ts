@@ -22,7 +22,7 @@ export interface Image {
 /** Index, in term 1, of the snapshot from which a cluster starts unless it is bootstrapped. */
 export const FOUNDED_AT = toIndex(2)
 
-export const WITNESS = { clusterId: clusterId(1n), hasHistory: true, pollTicks: 24, timeoutTicks: 6 }
+export const WITNESS = { clusterId: clusterId(1n), isLoneFounder: () => false, pollTicks: 24, timeoutTicks: 6 }
 
 export const EMPTY_IMAGE: Image = { applied: toIndex(0), hash: 0, confState: new ConfState(), removed: [] }
 

@@ -46,7 +46,7 @@ const IDLE_THIRD_MEMBER = {
 export const RULES: Readonly<Record<string, Rule>> = {
   holder: { seed: 2, options: CUT, edits: [never(/\(record\.holder !== 'free' && record\.holder !== raft\.id\)/)] },
   ticket: {
-    seed: 169,
+    seed: 791,
     options: CHANGING,
     edits: [never(/\(this\.#ticket\?\.partner !== this\.#partner\(\) \|\| this\.#ticket\.id !== record\.id\)/)],
   },
@@ -60,10 +60,10 @@ export const RULES: Readonly<Record<string, Rule>> = {
     options: CHANGING,
     edits: [never(/\(endsPair\(decodeConfChange\(type, data\), this\.#raft\.id, ticket\.partner\)\)/)],
   },
-  'fresh-entry': { seed: 155, options: IDLE_THIRD_MEMBER, edits: NO_FRESH_ENTRY },
+  'fresh-entry': { seed: 230, options: IDLE_THIRD_MEMBER, edits: NO_FRESH_ENTRY },
   // The obvious rule against a removed member is not enough: a member can lose its ticket, and then vote for anybody.
   'fresh-entry, even if a member with a ticket votes only for its partner': {
-    seed: 4317,
+    seed: 5988,
     options: IDLE_THIRD_MEMBER,
     edits: NO_FRESH_ENTRY,
     tamper(node) {
@@ -74,7 +74,7 @@ export const RULES: Readonly<Record<string, Rule>> = {
       }
     },
   },
-  'current-offer': { seed: 1125, options: CHANGING, edits: [[/offer\.index >= this\.#changedAt/, 'true']] },
+  'current-offer': { seed: 4877, options: CHANGING, edits: [[/offer\.index >= this\.#changedAt/, 'true']] },
   offer: {
     seed: 20,
     options: { ...PAIR, crashes: 3, flagChanges: 40, witnessTrouble: 0 },
