@@ -1,10 +1,11 @@
 // Kubernetes' traffic on etcd 3.7, on releases of quorate and on this build. Each run has a fresh cluster;
 // docs/bench.md has the method. Needs Go and a quiet machine:
 //
-//   npm run bench -- kubernetes [--rounds 5] [--contender etcd,COMMIT,quorate] [--scale 1]
+//   npm run bench -- kubernetes [--rounds 5] [--contender etcd,COMMIT,quorate,192MiB] [--scale 1]
 //                               [--only three,lists,one,slow-disk,api-server] [--record FILE]
 //
-// --scale multiplies the number of objects and the length of each phase.
+// --scale multiplies the number of objects and the length of each phase. A contender such as 192MiB is this build with
+// that --quorate-memory-limit.
 import { ApiServer } from '../dist-test/test/ecosystem/kubernetes/api-server.js'
 import { buildRelease, cannotBuild } from '../dist-test/test/integration/upgrade/build-release.js'
 import { RELEASES } from '../dist-test/test/integration/upgrade/releases.js'
@@ -38,9 +39,10 @@ needPositive(options, 'scale')
 const { scale } = options
 const setups = choices(options, 'only', Object.keys(SETUPS)).map((name) => SETUPS[name])
 const contenders = options.contender.split(',')
-const commits = contenders.filter((name) => name !== 'etcd' && name !== 'quorate')
+const isLimit = (name) => /^\d+MiB$/.test(name)
+const commits = contenders.filter((name) => name !== 'etcd' && name !== 'quorate' && !isLimit(name))
 for (const commit of commits)
-  if (cannotBuild(commit)) refuse(`--contender takes etcd, quorate or a commit: ${cannotBuild(commit)}`)
+  if (cannotBuild(commit)) refuse(`--contender takes etcd, quorate, a memory limit or a commit: ${cannotBuild(commit)}`)
 needTools('go', contenders.includes('etcd') && 'etcd 3.7', ...setups.map(({ needs }) => needs))
 
 const workbench = new Workbench()
@@ -54,7 +56,7 @@ await workbench.close()
 async function runSetup({ members, run, syncDelayMs }, contender) {
   const cluster = new BenchCluster(contender === 'etcd' ? 'etcd' : 'quorate', {
     members,
-    flags: traffic.serverFlags,
+    flags: [...traffic.serverFlags, ...(isLimit(contender) ? [`--quorate-memory-limit=${contender}`] : [])],
     ca: lab.text('ca.crt'),
     program: programs.get(contender),
     syncDelayMs,
