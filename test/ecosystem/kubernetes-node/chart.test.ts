@@ -7,13 +7,9 @@ import t from 'tap'
 import { parse } from 'yaml'
 import { CertificateLab } from '#support/net/tls/certificates.js'
 import { example } from '../../docs/examples.js'
-import { mustFindTool } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 import { KubernetesNode } from './node.js'
-import { Release, startWriting } from './release.js'
-
-/** Address of the node, where its pods find the object storage. */
-const STORAGE = 'https://10.0.0.11:5000'
+import { Release, STORAGE, startWriting } from './release.js'
 
 const workbench = new Workbench(t)
 const node = await KubernetesNode.start(workbench)
@@ -37,6 +33,7 @@ const release = await Release.prepare(node, 'store', workbench.directory(), {
     extraEnvVars: [
       { name: 'AWS_ENDPOINT_URL', value: STORAGE },
       { name: 'AWS_REGION', value: 'us-east-1' },
+      { name: 'AWS_EC2_METADATA_DISABLED', value: 'true' },
     ],
   },
 })
@@ -50,19 +47,9 @@ const putAndArchive = async (key: string): Promise<number> => {
   await release.until(`kubectl exec deployment/etcd-backup -- ${list} -w json`, isThere)
   return revision
 }
-const lose = (...pods: readonly string[]): Promise<string> =>
-  release.sh(`kubectl delete ${pods.map((pod) => `pvc/data-${pod}`).join(' ')} --wait=false
-    kubectl delete pod ${pods.join(' ')} --force --grace-period=0`)
 
 await release.step(t, 'installs with encryption, JWT, a private CA of the bucket, and any user', async (t) => {
-  const lab = workbench.own(new CertificateLab())
-  const { port, hostname } = new URL(STORAGE)
-  lab.createCa('ca')
-  lab.certificate('ca', 's3', { names: `IP:${hostname}` })
-  const [ca, cert, key] = [lab.path('ca.crt'), lab.path('s3.crt'), lab.path('s3.key')]
-  node.spawn(mustFindTool('moto_server'), '-H', hostname, '-p', port, '-c', cert, '-k', key)
-  const makeBucket = `fetch('${STORAGE}/my-backups', { method: 'PUT' })`
-  await release.until(`NODE_EXTRA_CA_CERTS=${ca} ${process.execPath} --eval "${makeBucket}"`)
+  const ca = await release.startStorage(workbench.own(new CertificateLab()), 'my-backups')
   await release.sh(`openssl genrsa -out jwt-token.pem 2048
     kubectl create secret generic files --from-file=jwt-token.pem --from-file=${ca} \\
       --from-literal="keys=first: $(openssl rand -base64 32)"`)
@@ -131,7 +118,7 @@ await release.step(t, 'changes the password', async (t) => {
 
 await release.step(t, 'restores the backup by itself when all volumes are lost', async (t) => {
   const last = await putAndArchive('last')
-  await lose('etcd-0', 'etcd-1', 'etcd-2')
+  await release.lose('etcd-0', 'etcd-1', 'etcd-2')
   await release.hasMembers(3)
   await release.rollout()
   t.equal(await get('last'), 'x')
@@ -143,7 +130,7 @@ await release.step(t, 'comes back from a lost majority', async (t) => {
   await putAndArchive('kept')
   time = new Date().toISOString()
   await release.etcdctl('get kept', (text) => text !== '', 'etcd-2')
-  await lose('etcd-0', 'etcd-1')
+  await release.lose('etcd-0', 'etcd-1')
   await release.sh(
     example(
       'docs/operating/kubernetes.md',

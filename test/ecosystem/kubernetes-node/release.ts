@@ -4,14 +4,18 @@ import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Test } from 'tap'
 import type { ConnectOptions } from '#src/connect.js'
+import type { CertificateLab } from '#support/net/tls/certificates.js'
 import { example } from '../../docs/examples.js'
-import { repositoryRoot } from '../../support/repository.js'
+import { mustFindTool, repositoryRoot } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'
 import type { Dialed } from './dialer.js'
 import type { KubernetesNode } from './node.js'
 import type { Written } from './writer.js'
 
 const PATIENT = { timeoutMs: 180_000, intervalMs: 500 }
+
+/** Address of the node, where its pods find the object storage. */
+export const STORAGE = 'https://10.0.0.11:5000'
 
 /** Starts a program of this directory. The returned function ends it, and returns its outcome. */
 const startClient = async <Outcome>(
@@ -92,6 +96,21 @@ export class Release {
     return this.#node.run('sh', '-e', '-c', `cd ${this.directory}\n${script}`)
   }
 
+  /** Starts moto at `STORAGE`, with these buckets. Returns the path of its CA's certificate. */
+  async startStorage(lab: CertificateLab, ...buckets: readonly string[]): Promise<string> {
+    const { port, hostname } = new URL(STORAGE)
+    lab.createCa('ca')
+    lab.certificate('ca', 's3', { names: `IP:${hostname}` })
+    const [ca, cert, key] = [lab.path('ca.crt'), lab.path('s3.crt'), lab.path('s3.key')]
+    const flags = ['-H', hostname, '-p', port, '-c', cert, '-k', key]
+    this.#node.spawn('env', 'AWS_EC2_METADATA_DISABLED=true', mustFindTool('moto_server'), ...flags)
+    for (const bucket of buckets) {
+      const create = `fetch('${STORAGE}/${bucket}', { method: 'PUT' })`
+      await this.until(`NODE_EXTRA_CA_CERTS=${ca} ${process.execPath} --eval "${create}"`)
+    }
+    return ca
+  }
+
   upgrade(flags: string): Promise<string> {
     return this.sh(`helm upgrade etcd deploy/helm/quorate --reuse-values ${flags}`)
   }
@@ -129,6 +148,12 @@ export class Release {
     const pods =
       "kubectl get pods -l app.kubernetes.io/name=etcd,quorate/cluster=etcd -o jsonpath='{.items[*].metadata.name}'"
     await this.until(pods, (text) => text.replaceAll(' ', ',') === wanted)
+  }
+
+  /** Deletes the pods and their volumes, like lost nodes. */
+  lose(...pods: readonly string[]): Promise<string> {
+    return this.sh(`kubectl delete ${pods.map((pod) => `pvc/data-${pod}`).join(' ')} --wait=false
+      kubectl delete pod ${pods.join(' ')} --force --grace-period=0`)
   }
 
   /** Returns a text that changes when the pod is replaced or its container restarts. */
