@@ -226,7 +226,9 @@ export class Workloads {
     const [id, options] = [idOf(lease), { patienceMs: random.pick([500, 3000]) }]
     const request = messageOf(etcdserverpb.LeaseTimeToLiveRequest, { id, keys: random.chance(70) })
     const found = await client.call(to, LEASE.leaseTimeToLive, request, options)
-    const leftSeconds = (lease.promisedMs - timeline.nowMs) / 1000
+    // As in etcd, a deposed leader reports its own deadline, and knows nothing of its successor's renewals.
+    const isSuperseded = to.term < (world.renewals.get(lease.id)?.term ?? 0)
+    const leftSeconds = isSuperseded ? 0 : (lease.promisedMs - timeline.nowMs) / 1000
     const list = await client.call(to, LEASE.leaseLeases, new etcdserverpb.LeaseLeasesRequest(), options)
     if (typeof found === 'string' || typeof list === 'string' || timeline.nowMs >= lease.promisedMs) return
     world.count('lease inspected')
