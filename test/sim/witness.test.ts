@@ -683,6 +683,17 @@ await playAll({
     assert(stage.world.bucket.requests < 200, `${stage.world.bucket.requests} requests`)
   },
 
+  async 'claims that land, but report a failure, do not hold up an election'(stage) {
+    const { holder, stale } = await leaveAlone(stage)
+    alterStores(stage, landing)
+    stage.world.bucket.roundTripMs = 120
+    holder.kill()
+    holder.startOnce()
+    await sleep(stage, 5000)
+    stale.startOnce()
+    await timed(stage, 10_000, 'the election', () => stage.put(holder, 'k'))
+  },
+
   async 'a rewrite that lands, but reports a failure, causes no loop'(stage) {
     const { follower } = await startPair(stage)
     alterStores(stage, landing)

@@ -97,10 +97,14 @@ export class RequestTracker {
     return this.#doubtfulTag !== undefined
   }
 
+  /** Like `failures`, but it also counts failed swaps between which a read has succeeded. */
+  get setbacks(): number {
+    return Math.max(this.failures, this.#failedSwaps)
+  }
+
   /** The first failure may only mean that an idle connection was closed, so it causes no pause. */
   maySend(isUrgent: boolean): boolean {
-    const failures = Math.max(this.failures, this.#failedSwaps)
-    const pauseTicks = Math.min(2 ** (failures - 1) - 1, this.#pollTicks(isUrgent) / URGENT_POLLS)
+    const pauseTicks = Math.min(2 ** (this.setbacks - 1) - 1, this.#pollTicks(isUrgent) / URGENT_POLLS)
     return this.pending === undefined && this.#ticks - this.#failedTick >= pauseTicks
   }
 

@@ -108,7 +108,7 @@ export class Witness {
     this.#compareNonces()
     if (overdue !== undefined) this.onResponse(overdue.request, 'failed')
     // A new election or a step down would void a claim that is on its way. After a failure, they go ahead.
-    else if (isClaim(requests.pending) && requests.failures === 0) raft.electionElapsed = 0
+    else if (isClaim(requests.pending) && requests.setbacks === 0) raft.electionElapsed = 0
     this.advance()
   }
 

@@ -49,14 +49,14 @@ t.test('records and tickets come back as written, and no damaged one throws', as
 })
 
 /** A store that heeds only some conditions, and like MinIO takes any ETag for a missing object. */
-function storeThat(heeds: { tag: boolean; absence: boolean }): WitnessStore {
+function storeThat(heeds: { tag: boolean; absence: boolean }, constantTag?: string): WitnessStore {
   let object: StoredObject | undefined
   return {
     url: 's3://b/p',
     read: async () => object,
     swap: async (_, tag, bytes) => {
       if (object !== undefined && object.tag !== tag && (tag === undefined ? heeds.absence : heeds.tag)) return false
-      object = { bytes, tag: String(bytes) }
+      object = { bytes, tag: constantTag ?? String(bytes) }
       return true
     },
   }
@@ -71,4 +71,6 @@ t.test('a store must heed both kinds of condition, also at a second start', asyn
         t.equal(await honoursConditions(store, 'probe', random, signal), tag && absence, `${tag} ${absence} ${start}`)
     }
   }
+  const unchanging = storeThat({ tag: true, absence: true }, '"1"')
+  t.equal(await honoursConditions(unchanging, 'probe', random, signal), false, 'ETags that never change')
 })

@@ -11,8 +11,6 @@ import type { Random, WitnessStore } from '../../env/index.js'
 const RECORD = 'witness'
 const FORMAT = 1
 const HEX_ID = /^[0-9a-f]{1,16}$/
-/** An ETag that no object has. */
-const WRONG_TAG = `"${'0'.repeat(32)}"`
 
 export function encodeRecord(record: WitnessRecord, url: string): Uint8Array {
   const { id, term, index, nonce } = record
@@ -76,10 +74,14 @@ export async function honoursConditions(
 ): Promise<boolean> {
   const write = (tag: string | undefined): Promise<boolean> =>
     store.swap(name, tag, Buffer.from(`${drawRecordNumber(random)}\n`), signal)
-  // The object must exist first: MinIO accepts any ETag for a missing one.
-  const object = await store.read(name, signal)
-  if (!(await write(object?.tag))) throw new Error(`${store.url}/${name}: a write with the right condition was refused`)
-  return !(await write(undefined)) && !(await write(WRONG_TAG))
+  const replace = async (): Promise<string | undefined> => {
+    const object = await store.read(name, signal)
+    if (await write(object?.tag)) return object?.tag
+    throw new Error(`${store.url}/${name}: a write with the right condition was refused`)
+  }
+  // An invented ETag would not show a store whose ETags stay the same when the content changes.
+  const oldTag = (await replace()) ?? (await replace())
+  return !(await write(undefined)) && !(await write(oldTag))
 }
 
 /** Replaces the record by one for which no member has a ticket. Resolves with false if another write came between. */
