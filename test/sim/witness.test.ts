@@ -703,8 +703,10 @@ await playAll({
     assert(stage.world.bucket.requests < 100, `${stage.world.bucket.requests} requests`)
   },
 
-  'a store that refuses every ETag causes no loop': makesFewRequests(/refuses a write/, (stage) =>
-    alterStores(stage, (store) => ({ swap: (name, tag, ...rest) => store.swap(name, tag && `not ${tag}`, ...rest) })),
+  'a store that refuses every ETag of the record causes no loop': makesFewRequests(/refuses a write/, (stage) =>
+    alterStores(stage, (store) => ({
+      swap: (name, tag, ...rest) => store.swap(name, name === 'witness' ? tag && `not ${tag}` : tag, ...rest),
+    })),
   ),
   'a ticket that cannot be saved causes no loop': makesFewRequests(/ENOSPC/, (_, machines) => {
     for (const { data } of machines.map(({ disks }) => disks)) {

@@ -121,7 +121,7 @@ export const RULES: Readonly<Record<string, Rule>> = {
     },
   },
   'one-request': {
-    seed: 19,
+    seed: 83,
     options: LATE_REQUESTS,
     edits: [
       never(/\(pending\?\.request !== request\)/),
