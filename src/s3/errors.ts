@@ -42,7 +42,7 @@ function adviceOf(error: ServiceError): string {
 }
 
 const isPlainStore = ({ message = '' }: ServiceError): boolean =>
-  /wrong version number|packet length too long/.test(message)
+  !message.startsWith('the proxy ') && /wrong version number|packet length too long/.test(message)
 
 /** Reports whether the host did not respond, not even to refuse the connection. */
 const isUnreached = ({ code = '', message = '' }: ServiceError): boolean =>

@@ -205,6 +205,13 @@ t.test('an endpoint with a wrong scheme, or none, is named as the cause', async 
   }
 })
 
+t.test('a proxy that does not speak TLS is not mistaken for the store', async (t) => {
+  const s3 = await mock(t)
+  const proxy = `https://127.0.0.1:${s3.port}`
+  Object.assign(process.env, { AWS_ENDPOINT_URL_S3: 'https://s3.test', HTTPS_PROXY: proxy, NO_PROXY: 'none.test' })
+  await rejects(t, s3.read(), { message: /the proxy .* opens no way/ })
+})
+
 t.test("the region in the store's refusal holds for further requests", async (t) => {
   const s3 = await mock(t)
   s3.answer = refusal(400, 'AuthorizationHeaderMalformed', '<Region>eu-west-1</Region>')
