@@ -599,6 +599,48 @@ await playAll({
     await servesNothing(stage, follower)
   },
 
+  async 'a leader of three that was removed unawares leaves the record of the pair'(stage) {
+    let goOn!: () => void
+    const held = new Promise<void>((resolve) => (goOn = resolve))
+    let frozen: Machine | undefined
+    alterStores(stage, (store, host) => ({
+      read: async (...all) => {
+        frozen ??= stage.world.machines.find((one) => one.host === host)
+        if (host === frozen!.host) await held
+        return store.read(...all)
+      },
+    }))
+    const machines = await stage.bootstrapOnce(3, 'new', WITNESS)
+    await stage.until('a read of the leader', () => frozen !== undefined)
+    const [id, { clock }] = [idOf(frozen!), frozen!.process!]
+    const pair = machines.filter((one) => one !== frozen)
+    clock.hang()
+    for (const follower of pair) cutLink(stage, { leader: frozen!, follower })
+    await sleep(stage, 8000)
+    await stage.retry(pair[0]!, CLUSTER.memberRemove, removal(id))
+    const { leader, follower } = await protectedPair(stage, pair)
+    follower.kill()
+    await stage.put(leader, 'alone')
+    clock.resume()
+    goOn()
+    await sleep(stage, 10_000)
+    await stage.call(leader, KV.put, putOf('k'))
+  },
+
+  async 'a snapshot, which may hide a change of voters, erases the ticket'(stage) {
+    await stage.bootstrapOnce(2, 'new', WITNESS, '--snapshot-count=10', '--snapshot-catchup-entries=1')
+    const { leader, follower } = await protectedPair(stage)
+    follower.kill()
+    for (let i = 0; i < 50; i++) await stage.put(leader, 'alone')
+    const { data } = follower.disks
+    const remove = data.remove.bind(data)
+    let isErased = false
+    data.remove = (path, ...rest) => ((isErased ||= path.endsWith('tmp00')), remove(path, ...rest))
+    await stage.serve(follower)
+    await protectedPair(stage)
+    assert(isErased)
+  },
+
   async 'a force that is refused leaves the record to the holder'(stage) {
     const [first, second, removed] = (await stage.bootstrapOnce(3, 'new', WITNESS)) as [Machine, Machine, Machine]
     await sleep(stage, 6000)
@@ -686,7 +728,6 @@ await playAll({
   async 'claims that land, but report a failure, do not hold up an election'(stage) {
     const { holder, stale } = await leaveAlone(stage)
     alterStores(stage, landing)
-    stage.world.bucket.roundTripMs = 120
     holder.kill()
     holder.startOnce()
     await sleep(stage, 5000)
