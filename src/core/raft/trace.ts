@@ -30,7 +30,10 @@ export type RaftEvent =
   | { readonly kind: 'membership'; readonly confState: ConfState }
   | { readonly kind: 'transfer'; readonly target: MemberId; readonly phase: 'started' | 'timeoutNow' | 'aborted' }
   | { readonly kind: 'malformedMessage'; readonly from: MemberId; readonly type: number }
-  /** `lost`: the record no longer names this member, which was alone. `resigned`: this leader's log has stalled. */
+  /**
+   * `lost`: the record no longer names this member, which was alone. `resigned`: this leader's log has stalled.
+   * `replaces`: this leader overwrites a record that somebody else has written.
+   */
   | { readonly kind: 'witness'; readonly step: 'released' | 'lost' | 'resigned' | 'replaces' }
   | { readonly kind: 'witness'; readonly step: 'claimed'; readonly cause: ClaimCause }
 

@@ -61,7 +61,7 @@ interface Tenure {
   /** Follower: whether the last note had another nonce than the record, and the ticks that have brought such a note. */
   differs?: boolean
   differingTicks?: number
-  /** Leader without a partner: it has seen a record that nobody can claim. */
+  /** Leader without a partner: it has seen no record that it must replace. */
   hasRetired?: boolean
 }
 

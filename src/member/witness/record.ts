@@ -80,6 +80,7 @@ export async function honoursConditions(
     throw new Error(`${store.url}/${name}: a write with the right condition was refused`)
   }
   // An invented ETag would not show a store whose ETags stay the same when the content changes.
+  // The first write may only create the object, and then leaves no outdated ETag.
   const oldTag = (await replace()) ?? (await replace())
   return !(await write(undefined)) && !(await write(oldTag))
 }
