@@ -735,6 +735,21 @@ await playAll({
     await timed(stage, 10_000, 'the election', () => stage.put(holder, 'k'))
   },
 
+  async 'a bucket that refuses writes starts few terms'(stage) {
+    let isFull = false
+    alterStores(stage, (store) => ({
+      swap: (...all) => (isFull ? Promise.reject(new Error('quota exceeded')) : store.swap(...all)),
+    }))
+    const pair = await startPair(stage)
+    const { term } = pair.leader
+    isFull = true
+    cutLink(stage, pair)
+    await sleep(stage, 30_000)
+    for (const machine of stage.world.machines) assert(machine.term <= term + 2, `term ${machine.term}`)
+    stage.world.network.heal()
+    await timed(stage, 3000, 'the election', () => stage.put(pair.leader, 'k'))
+  },
+
   async 'a rewrite that lands, but reports a failure, causes no loop'(stage) {
     const { follower } = await startPair(stage)
     alterStores(stage, landing)

@@ -348,7 +348,9 @@ export class Witness {
     const { term, log } = raft
     const committed = toIndex(Math.min(log.committed, log.stable))
     if (record !== undefined && cause !== undefined && this.#mayClaim(record)) {
-      if (raft.role === 'follower' || raft.role === 'preCandidate') campaignForClaim(raft)
+      // After a failed write, the rewrite below must succeed first. With a bucket that refuses writes, the terms of both
+      // members would otherwise break up their ordinary elections.
+      if ((raft.role === 'follower' || raft.role === 'preCandidate') && !requests.isInDoubt) campaignForClaim(raft)
       // Rule `own-vote`: a candidate claims only when its term is durable. Otherwise it could lead that term twice.
       const hasVoted = raft.role === 'leader' || (raft.role === 'candidate' && raft.votes.has(raft.id))
       if (hasVoted) return this.#swap(cause, { ...record, term, holder: raft.id })

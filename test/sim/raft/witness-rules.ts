@@ -46,7 +46,7 @@ const IDLE_THIRD_MEMBER = {
 export const RULES: Readonly<Record<string, Rule>> = {
   holder: { seed: 2, options: CUT, edits: [never(/\(record\.holder !== 'free' && record\.holder !== raft\.id\)/)] },
   ticket: {
-    seed: 791,
+    seed: 912,
     options: CHANGING,
     edits: [never(/\(this\.#ticket\?\.partner !== this\.#partner\(\) \|\| this\.#ticket\.id !== record\.id\)/)],
   },
