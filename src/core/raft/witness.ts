@@ -527,6 +527,8 @@ export class Witness {
     if (record === undefined || record.id !== this.#ticket?.id) return 'no ticket'
     if (this.#isOldLog(record)) return 'old log'
     if (isLeader && !this.#hasPartnerTicket()) return 'partner lacks ticket'
+    // The claim may have landed already, and then the partner could not go on.
+    if (isClaim(this.#requests.pending)) return 'not released'
     if (record.holder === 'free' && !isInDoubt) return 'protected'
     return record.holder === id ? 'not released' : 'no ticket'
   }

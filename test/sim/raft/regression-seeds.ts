@@ -40,4 +40,10 @@ export const REGRESSION_SEEDS: readonly RegressionSeed[] = [
     options: { hasWitness: true },
     was: 'without pre-vote, the only electable member never learned the later term of a voter that did not know it',
   },
+  {
+    seed: 7_002_606,
+    steps: 4000,
+    options: { hasWitness: true },
+    was: 'a leader reported protection while its claim had landed, and the response was lost',
+  },
 ]
