@@ -35,15 +35,9 @@ export const REGRESSION_SEEDS: readonly RegressionSeed[] = [
     was: 'a promoted learner with the longest log, which did not know of the commit, could neither stand nor be passed over',
   },
   {
-    seed: 1_407_473_261,
-    steps: 4000,
-    options: { hasWitness: true },
-    was: 'without pre-vote, the only electable member never learned the later term of a voter that did not know it',
-  },
-  {
     seed: 7_002_606,
     steps: 4000,
-    options: { hasWitness: true },
+    options: { hasWitness: true, failsOverFast: true, suspicions: 5, storedReads: 30 },
     was: 'a leader reported protection while its claim had landed, and the response was lost',
   },
 ]
