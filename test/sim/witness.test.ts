@@ -665,6 +665,7 @@ await playAll({
   async 'a leader warns when a pair with the same cluster ID has taken the record'(stage) {
     const { leader } = await startPair(stage)
     await sleep(stage, 3000)
+    assert.doesNotMatch(leader.log, /somebody else/)
     editRecord(stage, /"id":\d+/, '"id":7')
     await stage.until('a warning', () => leader.log.includes('somebody else has written to the witness'))
     await protectedPair(stage)
