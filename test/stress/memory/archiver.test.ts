@@ -1,4 +1,4 @@
-// The archiver takes 1,000 full snapshots of a small store, with TLS and authentication. Its memory levels off.
+// The archiver takes 1,000 full snapshots of a small store, with TLS and authentication. Its memory stays bounded.
 // This takes about twelve minutes, mostly of waiting.
 import { existsSync, renameSync, writeFileSync } from 'node:fs'
 import t from 'tap'
