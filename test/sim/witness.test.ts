@@ -693,6 +693,14 @@ await playAll({
     await sleep(stage, 10_000)
     founder.wipe()
     await stage.call(partner, KV.put, putOf('k'))
+    // With the flags that the manual asks for, it heals.
+    stage.world.network.heal()
+    for (const state of ['auto', 'join']) {
+      founder.wipe()
+      founder.start([...stage.flags(state), WITNESS])
+      await protectedPair(stage)
+      assert.equal(await stage.count(founder, 'alone'), 1)
+    }
   },
 
   async 'a trial restore with the same prefix does not stop the holder'(stage) {
