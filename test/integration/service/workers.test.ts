@@ -118,7 +118,7 @@ t.test('a worker that cannot reach the holder of the directory says so, and star
 })
 
 t.test('with peers, another worker continues as the same member, and none rejoins a removed one', async (t) => {
-  const { start } = await scene(t, 2)
+  const { start, lines } = await scene(t, 2)
   const flags = { strictReconfigCheck: false }
   const [staying, first] = await Promise.all([start(flags, 0), start(flags, 1)])
   const workers = await Promise.all([1, 2].map((n) => start({ ...flags, ...apart(n) }, 1)))
@@ -129,9 +129,11 @@ t.test('with peers, another worker continues as the same member, and none rejoin
   await waitFor('a write', () => workers[0]!.client.put('a', '1').catch(() => false))
   t.same(await staying.client.cluster.members(), before)
 
-  const ended = Promise.all(workers.map(({ signal }) => once(signal, 'abort')))
+  // The successor votes before it serves, and a member that is removed during its start joins again.
+  const starts = () => lines.filter(({ message }) => message === 'ready to serve client requests').length
+  await waitFor('the successor to serve', () => starts() === 3)
   await staying.client.cluster.removeMember(id)
-  await ended
+  await waitFor('the end of both workers', () => workers.every(({ signal }) => signal.aborted))
   for (const { signal } of workers) matches(t, signal.reason, { message: 'the member was removed from its cluster' })
   await waitFor('the list', async () => (await staying.client.cluster.members().catch(() => [])).length === 1)
 })
