@@ -2,7 +2,6 @@
 //
 // Runs: nightly, long, computing
 import t from 'tap'
-import { matches } from '#support/match.js'
 import { PLANTED_BUGS } from './raft/bugs.js'
 import { PLAIN_RAFT } from './raft/options.js'
 import { simulate } from './raft/simulate.js'
@@ -13,13 +12,15 @@ const STEPS = 5000
 
 for (const { name, finds, seeds, hooks } of PLANTED_BUGS) {
   t.test(`finds that ${name}`, async (t) => {
+    const options = { ...PLAIN_RAFT, ...hooks.options }
     for (let seed = 1; seed <= seeds; seed++) {
-      const { world, error } = simulate(seed, STEPS, { ...hooks, options: { ...PLAIN_RAFT, ...hooks.options } })
+      const { world, error } = simulate(seed, STEPS, { ...hooks, options })
       if (error === undefined) continue
       t.comment(`note: ${name}: seed ${seed}, step ${world.steps}: ${error.name}: ${error.message}`)
-      matches(t, error.message, finds)
-      return
+      t.equal(simulate(seed, STEPS, { options }).error, undefined, `seed ${seed} passes without the bug`)
+      // A bug has several symptoms, and any change to Raft or the simulator may change which seed shows which.
+      if (finds.test(error.message)) return
     }
-    t.fail(`not found in ${seeds} seeds`)
+    t.fail(`no ${String(finds)} in ${seeds} seeds`)
   })
 }
