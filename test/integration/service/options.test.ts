@@ -51,10 +51,7 @@ t.test('a single member keeps its data, has its defaults, and admits nobody with
   await first.close()
   matches(t, first.signal.reason, { code: 'CANCELLED' })
   t.equal((await (await start(single)).client.get('a'))?.value, '1')
-  t.same(
-    warnings().filter((text) => !/^rejected connection|slow|took too long/.test(text)),
-    [],
-  )
+  t.same(warnings(), [])
 })
 
 t.test('a secret without peers, and peers after a time without, each give a warning', async (t) => {
@@ -195,13 +192,11 @@ t.test('a restart is tried again if no process could be created', { skip: NOT_LI
 })
 
 t.test('a removed member stays down, and its client goes on with the others', async (t) => {
-  const { start } = await scene(t, 2)
+  const { start, idOf } = await scene(t, 2)
   const flags = { strictReconfigCheck: false }
   const [staying, leaving] = await Promise.all([start(flags, 0), start(flags, 1)])
-  const aborted = once(leaving.signal, 'abort')
-  const { id } = await leaving.client.cluster.status()
-  await staying.client.cluster.removeMember(id)
-  await aborted
+  await staying.client.cluster.removeMember(await idOf(leaving, 1))
+  await waitFor('its end', () => leaving.signal.aborted)
   matches(t, leaving.signal.reason, { message: 'the member was removed from its cluster' })
   await waitFor('a write', () => leaving.client.put('a', '1').catch(() => false))
   t.notOk(staying.signal.aborted)

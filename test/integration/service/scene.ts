@@ -7,6 +7,8 @@ import { Workbench } from '../../support/workbench.js'
 
 export const secret = 's'.repeat(32)
 export const NOT_LINUX = process.platform !== 'linux' && 'reads /proc'
+/** Warnings that depend on the machine, and not on the options. */
+const INCIDENTAL = /^rejected connection|slow|took too long/
 
 export async function scene(t: Test, size = 1) {
   const workbench = new Workbench(t)
@@ -18,8 +20,13 @@ export async function scene(t: Test, size = 1) {
   const start = async (options: MemberOptions = {}, i = 0): Promise<Member> =>
     workbench.own(await startMember({ dataDir: dataDirs[i], address: peers[i], peers, secret, logger, ...options }))
   const warnings = (): string[] =>
-    lines.filter(({ level }) => level !== 'info').map(({ message, fields }) => `${message} ${JSON.stringify(fields)}`)
-  return { workbench, ports, peers, dataDirs, lines, start, warnings }
+    lines
+      .filter(({ level, message }) => level !== 'info' && !INCIDENTAL.test(message))
+      .map(({ message, fields }) => `${message} ${JSON.stringify(fields)}`)
+  /** `cluster.status()` would not do: a client that waits long for its own member asks another one. */
+  const idOf = async ({ client }: Member, i: number): Promise<bigint> =>
+    (await client.cluster.members()).find(({ name }) => name === peers[i])!.id
+  return { workbench, ports, peers, dataDirs, lines, start, warnings, idOf }
 }
 
 /** The members of this process, oldest first. */

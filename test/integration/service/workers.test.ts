@@ -118,12 +118,12 @@ t.test('a worker that cannot reach the holder of the directory says so, and star
 })
 
 t.test('with peers, another worker continues as the same member, and none rejoins a removed one', async (t) => {
-  const { start, lines } = await scene(t, 2)
+  const { start, lines, idOf } = await scene(t, 2)
   const flags = { strictReconfigCheck: false }
   const [staying, first] = await Promise.all([start(flags, 0), start(flags, 1)])
   const workers = await Promise.all([1, 2].map((n) => start({ ...flags, ...apart(n) }, 1)))
   const before = await staying.client.cluster.members()
-  const { id } = await first.client.cluster.status()
+  const id = await idOf(first, 1)
   await first.close()
   // One of two members has no quorum, so this write needs the successor.
   await waitFor('a write', () => workers[0]!.client.put('a', '1').catch(() => false))

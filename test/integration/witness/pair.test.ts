@@ -42,7 +42,12 @@ t.test('a new pair is protected', async (t) => {
   await cluster.lead(plain)
   await waitProtected(cluster.members)
   await writeAt(encrypted)
-  for (const member of cluster.members) t.same(await gaugesOf(member), { protected: 1, alone: 0 })
+  for (const member of cluster.members) {
+    // A slow response of the store to a member's first check interrupts its protection.
+    let gauges: Record<string, number> = {}
+    await waitFor('the gauge', async () => (gauges = await gaugesOf(member))['protected'] === 1)
+    t.same(gauges, { protected: 1, alone: 0 })
+  }
 })
 
 t.test('the follower serves alone when the leader is killed, and the pair is protected after its return', async (t) => {
