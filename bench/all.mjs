@@ -19,7 +19,7 @@ const REDIRECT = '--server-flags=--quorate-redirect-clients'
 /** Minutes on two cores, the command, further flags that a brief run leaves out, and the rows. */
 const STEPS = [
   [12, 'ordinary-day', '--rounds 1', 'day,limit,busy,busy-groups,busy-weight,busy-nice'],
-  [17, 'kubernetes', '--rounds 3 --contender etcd,quorate'],
+  [25, 'kubernetes', '--rounds 3 --contender etcd,quorate,192MiB'],
   [4, 'loads', '--rounds 1', ONE],
   [2, 'loads --members 3', '--rounds 1 --warmup 10', THREE],
   [14, 'small-requests', '--rounds 3'],
