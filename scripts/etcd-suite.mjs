@@ -240,6 +240,9 @@ function fetchSuite() {
       .replace('WithGoFailEnabled(true)', 'WithGoFailEnabled(false)')
       .replace('Weight: 60}', 'Weight: 0}'),
   )
+  // The report copies the directories of running members, where LevelDB may delete a table. No check reads the copy.
+  const report = join(tests, 'robustness/report/report.go')
+  writeFileSync(report, readFileSync(report, 'utf8').replace(/os\.CopyFS\(.*err != nil/, '$& && !os.IsNotExist(err)'))
   for (const tool of ['etcdctl', 'etcdutl'])
     go('build', '-o', join(directory, 'bin', tool), `go.etcd.io/etcd/${tool}/v3`)
   for (const name of PACKAGES) go('test', '-tags', 'e2e', '-c', '-o', join(directory, `${name}.test`), `./${name}`)

@@ -67,6 +67,7 @@ t.test('a missing Visual C++ runtime is named', async (t) => {
 
 t.test('the quick tests pass', async (t) => {
   const { code, output } = await wine.run(['scripts/test.mjs', '--quick'])
-  t.equal(code, 0, 'exit code', { output })
+  // The report of a failure is cut, so the lines of hundreds of passing files would push the failing ones out.
+  t.equal(code, 0, 'exit code', { output: output.replace(/^\[.*?\] ok .*\r?\n/gm, '') })
   for (const line of output.match(/^(skipped )?\d.*/gm) ?? []) t.comment(`note: ${line}`)
 })
