@@ -4,7 +4,10 @@ import { type AddressInfo, type Socket, connect } from 'node:net'
 import t, { type Test } from 'tap'
 import { until } from '#support/base.js'
 import { HandClock } from '#support/env.js'
+import { lacks } from '#support/host/platform.js'
 import { ClientHttpDispatcher, HELD_MAX, PAUSED_REQUEST_MS_MAX } from './client-http-dispatcher.js'
+
+const skip = lacks.fetch
 
 async function open(t: Test) {
   const clock = new HandClock()
@@ -39,7 +42,7 @@ t.test('passes requests on in their order, except those whose client has left', 
   t.same(served, ['/c', '/d', '/e'])
 })
 
-t.test('refuses the oldest request at the limit, in the form that its client reads', async (t) => {
+t.test('refuses the oldest request at the limit, in the form that its client reads', { skip }, async (t) => {
   const { arrived, pipeline, ask } = await open(t)
   const oldest = ask('Patroni/4.0.0')
   await until(() => arrived.length === 1)
@@ -48,7 +51,7 @@ t.test('refuses the oldest request at the limit, in the form that its client rea
   t.same(await oldest, [503, { error: message, code: 14, message }])
 })
 
-t.test('refuses a large request after a long wait, since its client may have left unseen', async (t) => {
+t.test('refuses a large request after a long wait, since its client may have left unseen', { skip }, async (t) => {
   const { clock, dispatcher, arrived, ask } = await open(t)
   const post = (bytes: number) => ask('curl', { method: 'POST', body: 'x'.repeat(bytes) })
   const paused = (): number => arrived.filter((socket) => socket.isPaused()).length
@@ -65,7 +68,7 @@ t.test('refuses a large request after a long wait, since its client may have lef
   ])
 })
 
-t.test('refuses all at a stop', async (t) => {
+t.test('refuses all at a stop', { skip }, async (t) => {
   const { dispatcher, arrived, ask } = await open(t)
   const early = ask('curl')
   await until(() => arrived.length === 1)

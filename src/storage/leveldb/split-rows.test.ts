@@ -4,11 +4,14 @@ import { ClassicLevel } from 'classic-level'
 import t from 'tap'
 import { until } from '#support/base.js'
 import { temporaryDirectory } from '#support/host.js'
+import { lacks } from '#support/host/platform.js'
 import { makeSplitStore, SPLIT_STORE_USERS, usersOf } from '#support/storage/split-store.js'
 import { LevelBackend } from './level-backend.js'
 import { openLevelCopy } from './level-copy.js'
 import type { Table } from './manifest.js'
 import { hasSplitRow } from './split-rows.js'
+
+const skip = lacks.symlinks
 
 async function splitStore(): Promise<string> {
   const path = temporaryDirectory(t)
@@ -35,7 +38,7 @@ t.test('LevelDB alone brings the deleted row of a split store back, just by open
   await level.close()
 })
 
-t.test('a split store is copied once, and again if an earlier release splits it again', async (t) => {
+t.test('a split store is copied once, and again if an earlier release splits it again', { skip }, async (t) => {
   const path = await splitStore()
   t.same(await start(path), [SPLIT_STORE_USERS, 1])
   t.same(await start(path), [SPLIT_STORE_USERS, 0])
@@ -47,7 +50,7 @@ t.test('a split store is copied once, and again if an earlier release splits it 
   t.same(await start(path), [SPLIT_STORE_USERS, 1])
 })
 
-t.test('a reader of a split store sees no deleted row, and changes no file', async (t) => {
+t.test('a reader of a split store sees no deleted row, and changes no file', { skip }, async (t) => {
   const path = await splitStore()
   const files = (): unknown[] => readdirSync(path).map((name) => [name, readFileSync(join(path, name), 'latin1')])
   const before = files()

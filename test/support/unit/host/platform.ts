@@ -19,6 +19,7 @@ export const lacks = {
   directoryMoves: onWindows('Windows moves no directory that has open files'),
   powerShell: underWine('Wine has no PowerShell'),
   fetch: underWine("Node.js' fetch cannot connect under Wine"),
+  symlinks: underWine('Wine reports success for a symbolic link that it has not created'),
   longWritev: underWine('Wine cannot send more than 1,024 buffers at once'),
   proc: process.platform !== 'linux' && 'needs /proc',
 } as const
