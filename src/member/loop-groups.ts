@@ -398,7 +398,8 @@ export function buildSnapshotGroup(
     bytesSinceLast: retention.bytes,
   })
   const duration = metrics.backendSnapshotSeconds
-  const clientSnapshots = new ClientSnapshots({ clock, logger, committer, planFile, duration })
+  const { boundGarbage } = options
+  const clientSnapshots = new ClientSnapshots({ clock, logger, committer, planFile, duration, boundGarbage })
   return { peerSnapshots: snapshots, catchUpReport, retention, logSnapshots, clientSnapshots }
 }
 

@@ -83,6 +83,8 @@ export interface MemberOptions {
   readonly largeReadAllowance: ReadAllowance
   /** Memory for writes that wait beyond `memory.proposalBytes`. */
   readonly proposalOverflow: MemoryAllowance
+  /** Collects dead buffers if they take too much memory. Cheap enough to call often. */
+  readonly boundGarbage?: () => void
   readonly corruption: CorruptionOptions
   /** Interval of the leader's check whether a downgrade is complete; 0 disables it. */
   readonly downgradeCheckMs: number

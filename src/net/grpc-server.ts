@@ -13,6 +13,8 @@ interface ClientMemory {
   outputBytesMax(): number
   /** Reports whether there is memory for one more connection, streaming call, or large request of a long-lived call. */
   hasRoomFor(kind: 'connection' | 'stream' | 'request'): boolean
+  /** Collects dead buffers if they take too much memory. Cheap enough to call for each request. */
+  readonly boundGarbage?: () => void
   /** Lowers `partialRequestBytes` while memory is short. */
   readonly partialRequests?: MemoryAllowance
   /** Lowers `largeRequestBytes` while memory is short. */

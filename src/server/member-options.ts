@@ -61,6 +61,7 @@ export function memberOptions(config: ServerConfig, env: ClientMemoryEnvironment
       // log.
       unlentLogBytes: (logBytes) => shares.raft_log + (logBytes <= shares.raft_log ? 0 : budget.unlentSnapshotBytes),
     },
+    boundGarbage: budget.boundGarbage,
     largeReadBytes: shares.large_reads,
     // Waiting writes use the account `partial_requests`, but must leave its share to requests that are still arriving.
     proposalOverflow: { fits: (addedBytes) => accounts.partial_requests.fits(addedBytes + shares.partial_requests) },

@@ -20,7 +20,14 @@ const setUp = async () => {
     txn.end()
     await commit(store, backend)
   }
-  const state = { openViews: 0, observed: 0, turns: 0, waiting: undefined as Promise<void> | undefined }
+  const state = {
+    openViews: 0,
+    observed: 0,
+    slices: 0,
+    bounds: 0,
+    turns: 0,
+    waiting: undefined as Promise<void> | undefined,
+  }
   const capture = async (): Promise<CapturedState> => {
     await state.waiting
     const view = backend.view()
@@ -30,6 +37,7 @@ const setUp = async () => {
       scan: async function* (...range) {
         for await (const slice of view.scan(...range)) {
           if (!open) throw new Error('the view is closed')
+          state.slices++
           yield slice
         }
       },
@@ -52,6 +60,7 @@ const setUp = async () => {
     committer: { capture },
     planFile: planTextFile,
     duration: { observe: () => state.observed++ },
+    boundGarbage: () => state.bounds++,
   })
   await backend.write([{ bucket: 'meta', key: Buffer.from('storageVersion'), value: Buffer.from('3.7.0') }])
   return { backend, put, state, snapshots }
@@ -85,6 +94,14 @@ t.test("a snapshot has the rows of its start in etcd's format, whatever is writt
   t.equal(last.remainingBytes, 0)
   t.ok(state.turns > 3, 'others have turns between slices')
   t.same([state.openViews, state.observed], [0, 1])
+})
+
+t.test('a snapshot bounds its garbage for each slice that it reads', async (t) => {
+  const { put, snapshots, state } = await setUp()
+  for (let i = 0; i < 20; i++) await put('v'.repeat(100_000))
+  await textOf(snapshots.read(forever()))
+  t.ok(state.slices > 10)
+  t.equal(state.bounds, state.slices)
 })
 
 t.test('a running snapshot reports its memory, which grows with the values', async (t) => {

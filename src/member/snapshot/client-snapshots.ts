@@ -34,6 +34,7 @@ export interface ClientSnapshotsOptions {
   readonly committer: Pick<BackendCommitter, 'capture'>
   readonly planFile: PlanDatabaseFile
   readonly duration: Histogram
+  readonly boundGarbage?: (() => void) | undefined
 }
 
 /** The snapshot was refused or ended early; `status` is for the client. */
@@ -150,6 +151,9 @@ export class ClientSnapshots {
     const scheduler = schedulerOf(this.#options.clock)
     for await (const slice of slices) {
       if (reader.ended !== undefined) throw reader.ended
+      // Each slice becomes garbage, and none asks the ledger. With large values, concurrent snapshots would fill the
+      // memory limit before the next periodic collection.
+      this.#options.boundGarbage?.()
       yield slice
       await scheduler.pause('background')
     }

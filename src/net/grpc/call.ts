@@ -54,6 +54,7 @@ export interface ServerContext {
    */
   keptBytes: number
   readonly hasRoomToKeep: () => boolean
+  readonly boundGarbage: (() => void) | undefined
 }
 
 /** State shared by all calls of a connection. */
@@ -250,6 +251,9 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
   ): ReceivedRequest | undefined {
     try {
       if (flag !== 0) {
+        // A request of a few kilobytes can leave megabytes of garbage without asking the ledger for anything. A crowd
+        // of them would fill the memory limit before the next periodic collection.
+        this.server.boundGarbage?.()
         const plain = decompressMessage(
           flag,
           this.#request.grpcEncoding,

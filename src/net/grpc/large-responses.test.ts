@@ -376,6 +376,20 @@ t.test('compressed requests are inflated in slices, those of a stream in order',
   t.same(bench.heard, [MIB, 1, MIB, MIB, -1])
 })
 
+t.test('garbage is bounded before each request is inflated, also one that turns out too large', async (t) => {
+  const memory = { outputBytesMax: () => Infinity, hasRoomFor: () => true, boundGarbage: () => bench.heard.push(0) }
+  const bench: Bench = new Bench({ receiveBytesMax: MIB, memory })
+  const packed = (sizeBytes: number): Buffer => framed(gzipSync(ZEROS.subarray(0, sizeBytes)), 1)
+  const heardOf = async (method: 'Put' | 'Watch', ...frames: Buffer[]): Promise<number[]> => {
+    bench.connect().call(method, { 'grpc-encoding': 'gzip' }, frames)
+    await bench.clock.settle()
+    return bench.heard.splice(0)
+  }
+  t.same(await heardOf('Put', packed(MIB)), [0, MIB])
+  t.same(await heardOf('Put', packed(MIB + 1)), [0])
+  t.same(await heardOf('Watch', packed(MIB), framed(Buffer.of(1)), packed(MIB)), [0, MIB, 1, 0, MIB])
+})
+
 t.test('incomplete requests count against one limit for all connections', async (t) => {
   const bench = new Bench({ receiveBytesMax: MIB, partialRequestBytes: 25_000 })
   const begun = framed(Buffer.alloc(10_000)).subarray(0, 9000)

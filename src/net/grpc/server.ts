@@ -62,6 +62,7 @@ class OwnGrpcServer implements GrpcServer {
       keptBytes: 0,
       hasRoomToKeep: () =>
         options.memory?.hasRoomFor(this.#context.keptBytes < GRPC_LIMITS.fewKeptBytes ? 'stream' : 'request') !== false,
+      boundGarbage: options.memory?.boundGarbage,
     }
     this.#raisedWindows = new InitialWindowTuner(
       this.#context,

@@ -142,7 +142,8 @@ export class MemoryBudget {
    * at any moment.
    */
   readonly #residentBytesMax = (): number => this.limitBytes - Math.max(0, this.freeBytes) / 2
-  readonly #boundGarbage = (): void => this.process.boundDeadBuffers?.(this.#deadBytesMax, this.#residentBytesMax)
+  /** Collects dead buffers if they take too much memory. The ledger calls it whenever an account asks for more. */
+  readonly boundGarbage = (): void => this.process.boundDeadBuffers?.(this.#deadBytesMax, this.#residentBytesMax)
 
   constructor(config: BudgetConfig, process: ProcessMemory) {
     this.#config = config
@@ -155,7 +156,7 @@ export class MemoryBudget {
         ceilingBytes: () => cacheBytesOf(this.shares),
         resize: () => this.#resizeCaches?.(),
       },
-      this.#boundGarbage,
+      this.boundGarbage,
     )
     this.accounts = this.#openAccounts(this.#plan.floors)
   }
@@ -372,7 +373,7 @@ export class MemoryBudget {
     accounts.client_snapshots.claim(this.#clientSnapshotBytes())
     if (this.#deletionBalances > 0 && --this.#deletionBalances === 0) accounts.deletions.release()
     this.#ledger.balance()
-    this.#boundGarbage()
+    this.boundGarbage()
     this.#shortBalances = this.freeBytes < 0 ? this.#shortBalances + 1 : 0
   }
 

@@ -128,6 +128,7 @@ export function clientMemory(env: ServerEnvironment): GrpcServerOptions['memory'
     outputFloorBytes: output.options.floorBytes,
     outputBytesMax: () => output.bytesMax,
     hasRoomFor: (kind) => checks[kind](kind),
+    boundGarbage: env.memory.boundGarbage,
     largeRequests: proposals,
     partialRequests: partial,
   }
