@@ -24,8 +24,10 @@ import { Crowd, LARGE, framed, padded } from './crowd.js'
 import { Stalled } from './stalled.js'
 
 const MIB = 1024 * 1024
-/** Memory outside the ledger: the share `runtime`, garbage in half of the rest, and its growth until a collection. */
-const UNCOUNTED_BYTES_MAX = (112 + 72 + 16) * MIB
+/** Memory outside the ledger after a collection: the share `runtime`, and garbage in half of the rest. */
+const COLLECTED_BYTES_MAX = (112 + 72) * MIB
+/** The process may grow by 16 MiB until the next collection. */
+const UNCOUNTED_BYTES_MAX = COLLECTED_BYTES_MAX + 16 * MIB
 /** Several times what the member admits at once. Calls that hold more than their request come in larger crowds. */
 const CALLS_DEFAULT = 32
 /** Large requests on calls that stay open come this many at a time, so that their uploads are not refused. */
@@ -57,7 +59,7 @@ for (const [store, table] of Object.entries({ filled: ON_FILLED_STORE, empty: ON
     for (const [method, shapes] of Object.entries<readonly Shape[]>(table))
       for (const shape of shapes) {
         await check(scene, method, shape)
-        await drained(server, TRANSIENT)
+        await settled(server)
       }
   })
 }
@@ -101,7 +103,7 @@ async function checkStalled(scene: Scene, client: GrpcClient, shape: StalledShap
   } finally {
     stalled.close()
   }
-  await drained(server, TRANSIENT)
+  await settled(server)
 }
 
 /** Waits until the unsent responses of watchers have stopped growing. */
@@ -164,11 +166,7 @@ async function peakUncounted(server: Server, work: Promise<unknown>): Promise<nu
   const ended = work.then(() => true)
   ended.catch(() => undefined)
   let peakBytes = 0
-  const sample = async (): Promise<void> => {
-    const beforeBytes = anonymousBytes(server.pid)
-    const heldBytes = [...(await held(server)).values()].reduce((sum, bytes) => sum + bytes, 0)
-    peakBytes = Math.max(peakBytes, Math.min(beforeBytes, anonymousBytes(server.pid)) - heldBytes)
-  }
+  const sample = async (): Promise<void> => void (peakBytes = Math.max(peakBytes, await uncounted(server)))
   try {
     while (!(await Promise.race([ended, delay(250).then(() => false)]))) await sample()
     await sample()
@@ -178,6 +176,28 @@ async function peakUncounted(server: Server, work: Promise<unknown>): Promise<nu
     if (server.running) throw error
   }
   return peakBytes
+}
+
+async function uncounted(server: Server): Promise<number> {
+  const beforeBytes = anonymousBytes(server.pid)
+  const heldBytes = [...(await held(server)).values()].reduce((sum, bytes) => sum + bytes, 0)
+  return Math.min(beforeBytes, anonymousBytes(server.pid)) - heldBytes
+}
+
+/**
+ * Waits until the member has freed the memory of a crowd, so that the next one is not blamed for it. What leaves the
+ * ledger stays as garbage until the process grows again, or has been idle for a while.
+ */
+async function settled(server: Server): Promise<void> {
+  const isCollected = async (): Promise<boolean> => {
+    await drained(server, TRANSIENT)
+    return (await uncounted(server)) < COLLECTED_BYTES_MAX
+  }
+  if (await isCollected()) return
+  // The member must survive large requests on top of that garbage. They also tend to get it collected sooner.
+  const crowd = new Crowd(server.url)
+  await send(crowd, 'Range', { request: { key: keyOf('small', 0) } }).finally(() => crowd.close())
+  await waitFor('collection of the garbage', isCollected)
 }
 
 async function metricsOf({ url }: Server): Promise<string> {
