@@ -209,6 +209,8 @@ async function startCopy(...flags: string[]): Promise<Server> {
 for (const flag of ['--quorate-etcd-database=0s', '--quorate-etcd-database=1h']) {
   await t.test(`a stop leaves alone a backup of the same run that was copied over the files: ${flag}`, async (t) => {
     const server = await startCopy(flag)
+    // Writing that database for the first time renames files, which would fail the copy.
+    if (flag.endsWith('1h')) await waitForLog(server, 'keeping the database of etcd current')
     const { dataDir } = server.options
     const [expected, backup] = [await stateOf(server), copyOf(server)]
     // Replaces the tables.
@@ -225,15 +227,12 @@ for (const flag of ['--quorate-etcd-database=0s', '--quorate-etcd-database=1h'])
 }
 
 await t.test('without the files of its store, a member keeps its log and serves on', async (t) => {
-  const server = await workbench.start('quorate', { dataDir: copyOf(aged), flags: FLAGS })
+  // The first snapshot must come after the loss: LevelDB fails for good if the table that it is writing disappears.
+  const server = await startCopy('--snapshot-count=40')
+  t.notMatch(server.log, 'triggering snapshot')
   const store = join(server.options.dataDir, 'member/store')
-  // After these, neither LevelDB nor the next write begins a file.
-  await call(server, 'Maintenance/Defragment')
-  await write(server)
-  await call(server, 'Maintenance/Hash')
   files.renameSync(store, `${store}.away`)
-  while (!server.log.includes('skipped a snapshot')) await write(server)
-  await write(server, 4)
+  while (server.log.split('skipped a snapshot').length <= 2) await write(server)
   const expected = await stateOf(server)
   await server.kill()
   files.renameSync(`${store}.away`, store)
@@ -274,6 +273,8 @@ await t.test('a running member names what it cannot replace, and replaces the re
     for (const fault of faultsOf(kind)) {
       const server = await (kind === 'keyring' ? startCopy(`--quorate-encryption-keys=${keys}`) : startCopy())
       let expected = await stateOf(server)
+      // The check after a start would read the shortened file, which ends the member.
+      if (kind.endsWith('.val')) await waitForLog(server, 'checked all values of the store')
       const [path = ''] = await damage(server, kind, fault)
       if (kind === 'keyring') await damage(server, 'keyring.copy', fault)
       if (kind.startsWith('wal')) expected = await write(server).then(() => stateOf(server))
