@@ -75,6 +75,9 @@ async function growJournal(member: { endpoint: string; log: string }, dataDir: s
   await waitFor('batches in the journal', isGrown, { intervalMs: 0 }).finally(() => client.close())
 }
 
+/** More than the journal's last batch. A flipped length in that batch is the same as a torn write, and no corruption. */
+const TAIL_BYTES = 400
+
 const flip = (path: string, at: number): void => {
   const bytes = readFileSync(path)
   bytes[at]! ^= 1
@@ -111,7 +114,7 @@ t.test(`revisions lost in a corrupt store are restored from the log (seed ${SEED
     t.equal(await stateOf(server), expected, what)
     await server.kill()
   }
-  for (const at of [60, size >> 1, random.below(size)])
+  for (const at of [60, size >> 1, random.below(size - TAIL_BYTES)])
     await again(`log, offset ${at}`, () => flip(storeFile(server.options, '.log'), at))
   t.match(server.log, /repaired backend db.*corrupt at offset/)
   await again('index', () => flip(storeFile(server.options, '.idx'), 100))
@@ -130,7 +133,7 @@ t.test('a member of a cluster catches up on the lost part of its store', async (
   const [first, second] = [cluster.member('m1'), cluster.member('m2')]
   await fill(first, seededRandom(SEED))
   await stateOf(second)
-  await growJournal(second, second.dataDir, 2000)
+  await growJournal(second, second.dataDir, 2000 + TAIL_BYTES)
   await second.kill()
   flip(storeFile(second, '.log'), 2000)
   await second.start()
@@ -148,17 +151,20 @@ t.test(
     // More than the 64 MB of a log segment.
     const noise = Buffer.from(random.bytes(1_400_000))
     for (let i = 0; i < 80; i++) await put(client, `k${i}`, i < 50 ? noise : Buffer.from('small'))
-    client.close()
-    const expected = await stateOf(server)
 
     const log = join(server.options.dataDir, 'member/wal')
     const [first, ...others] = readdirSync(log).filter((name) => name.endsWith('.wal'))
     t.ok(others.length > 0, 'there are several segments')
     // Until then, a start needs the first segment, and would fail for the lack of it.
     const secondIndex = Number.parseInt(others[0]!.split('-')[1]!, 16)
-    await waitFor('a snapshot beyond the first segment', () =>
-      [...server.log.matchAll(/saved snapshot.*"snapshot-index":(\d+)/g)].some(([, at]) => Number(at) >= secondIndex),
-    )
+    await waitFor('a snapshot beyond the first segment', async () => {
+      // Only a write starts a snapshot, and none does while a slow one is running.
+      await put(client, 'last', Buffer.from('small'))
+      const saved = server.log.matchAll(/saved snapshot.*"snapshot-index":(\d+)/g)
+      return [...saved].some(([, at]) => Number(at) >= secondIndex)
+    })
+    client.close()
+    const expected = await stateOf(server)
     await server.kill()
     rmSync(join(log, first!))
     const values = storeFile(server.options, '.val')

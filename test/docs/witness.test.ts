@@ -79,7 +79,7 @@ t.test('the tools know a pair with a witness', { skip: missingObjectStorage() },
   await m1.kill()
   m2.launch()
   await reports(m2, 'it waits for m1')
-  const stale = await status(m2, '--dial-timeout=500ms')
+  const stale = await status(m2, '--dial-timeout=3s')
   matches(t, stale, { code: 1, stdout: /^Witness\n {2}the pair is not protected\. m2: it waits for m1, /m })
   matches(t, stale.stdout, /^ {2}m2: no, m1 is down$/m)
 

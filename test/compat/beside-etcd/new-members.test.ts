@@ -5,6 +5,7 @@
 import t, { type Test } from 'tap'
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
 import { Ledger } from '../../support/ledger.js'
+import type { MemberListResponse } from '../../support/messages.js'
 import { missingReference, type ReferenceVersion } from '../../support/reference-etcd.js'
 import { type ServerKind, subjectKind } from '../../support/server.js'
 import { waitFor } from '../../support/wait.js'
@@ -21,6 +22,13 @@ const TIMEOUT_MS = 60_000
 async function replaceAll(t: Test, cluster: Cluster, current: ClusterMember[], kind: ServerKind): Promise<void> {
   for (const old of [...current]) {
     const joining = await cluster.add(current.at(-1)!, current, true)
+    // The newcomer asks any member for the list, and exits if that one has not applied the addition yet.
+    for (const { name, client } of current) {
+      await waitFor(`the addition on ${name}`, async () => {
+        const { members } = await client.call<MemberListResponse>('Cluster/MemberList')
+        return members.some(({ peerURLs }) => peerURLs.includes(joining.peerUrl))
+      })
+    }
     await joining.start({ kind })
     const ID = await joining.id()
     const promote = async (): Promise<boolean> =>

@@ -16,6 +16,7 @@ import {
   type RecoveryTarget,
   verifyArchive,
 } from '#src/backup/archive/index.js'
+import { isArchiveName } from '#src/backup/archive/names.js'
 import { runSeed, seededRandom, type SeededRandom } from '#support/base.js'
 import { nodeFileSystem } from '#src/host/index.js'
 import { GrpcClient } from '../../support/grpc-client.js'
@@ -136,7 +137,8 @@ const flipBits = async (t: Test, scene: Scene, revisions: readonly number[]): Pr
   const { random, workbench, archivers } = scene
   const directory = join(workbench.directory(), 'damaged')
   cpSync(archivers.directory, directory, { recursive: true })
-  const names = readdirSync(directory).filter((name) => statSync(join(directory, name)).size > 0)
+  // A killed archiver may have left a temporary file, which is no part of the archive.
+  const names = readdirSync(directory).filter((name) => isArchiveName(name) && statSync(join(directory, name)).size > 0)
   let refused = 0
   for (let i = 0; i < FLIPS; i++) {
     const name = random.pick(names)

@@ -232,7 +232,7 @@ t.test('commands check and defragment a cluster, move its leader, and replace a 
   await waitFor('a renewal at another member', () => keeper.stdout.split('keepalived').length > renewals)
   await keeper.kill()
 
-  const status = await quorate('endpoint status --dial-timeout=1s')
+  const status = await quorate('endpoint status --dial-timeout=5s')
   matches(t, status, { code: 1, stdout: /^(?:.+\n){2}$/, stderr: containing(`status of endpoint ${first!.endpoint}`) })
   // The leader refuses changes until it has heard from its followers for a while.
   const change = (line: string) =>

@@ -131,6 +131,8 @@ t.test('a new and empty member gets a snapshot', async (t) => {
   // A learner returns no hash.
   const ID = await learner.id()
   await waitFor('the promotion', async () => (await first.client.attempt('Cluster/MemberPromote', { ID })).ok)
+  // The promotion is acknowledged before the new member has applied it.
+  await waitFor('the new voter', async () => (await learner.status())?.isLearner === false)
   t.ok(installed(learner), 'the learner got a snapshot')
   for (const [i, member] of [voter, learner].entries()) {
     await member.client.call('KV/Put', { key: Buffer.from(`by a new one ${i}`), value: VALUE })

@@ -68,7 +68,8 @@ for (const kind of new Set([subjectKind, 'reference'] as const)) {
     const m4 = await cluster.join(m1, [m1])
     const m5 = await cluster.join(m1, [m1, m4])
     await put(m5, 'three')
-    t.same(await membersOf(m4), ['m1', 'm4', 'm5'])
+    // The linearizable read comes first: a follower lists the members from its own state, which may lag.
     t.same(await keysOf(m4), [...kept, 'alone', 'three'].sort())
+    t.same(await membersOf(m4), ['m1', 'm4', 'm5'])
   })
 }

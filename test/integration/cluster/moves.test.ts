@@ -7,6 +7,7 @@ import { type ClusterMember, STEADY_LEADER } from '../../support/cluster.js'
 import type { RangeResponse } from '../../support/messages.js'
 import { freePort } from '../../support/ports.js'
 import { startSecureCluster } from '../../support/secure-cluster.js'
+import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
 type Three = [ClusterMember, ClusterMember, ClusterMember]
@@ -30,7 +31,7 @@ t.test(
     for (const member of [m1, m2]) member.launch()
     await m3.start({ extra: ['--initial-advertise-peer-urls', stale] })
     await Promise.all([m1.ready(), m2.ready()])
-    t.match(m1.log + m2.log, /"sent database snapshot"/)
+    await waitFor('the end of the transfer', () => (m1.log + m2.log).includes('"sent database snapshot"'))
 
     await cluster.lead(m2)
     await m1.terminate()

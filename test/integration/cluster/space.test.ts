@@ -2,6 +2,7 @@
 // themselves.
 import t from 'tap'
 import { matches } from '#support/match.js'
+import { STEADY_LEADER } from '../../support/cluster.js'
 import type { GrpcClient } from '../../support/grpc-client.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
@@ -41,7 +42,10 @@ const roomFor = (client: GrpcClient): Promise<unknown> =>
 
 t.test('a full cluster accepts writes after a compaction, and the alarm does not return', async (t) => {
   const workbench = new Workbench(t)
-  const cluster = await workbench.startCluster({ size: 3, flags: [...FLAGS, '--quorate-auto-disarm'] })
+  const cluster = await workbench.startCluster({
+    size: 3,
+    flags: [...FLAGS, ...STEADY_LEADER, '--quorate-auto-disarm'],
+  })
   const clients = cluster.members.map(({ client }) => client)
   const [first] = clients
   await fill(clients)

@@ -131,7 +131,7 @@ t.test('the survivor of a lost quorum, without and with authentication', async (
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({
     size: 2,
-    flags: ['--bcrypt-cost=4', '--heartbeat-interval=50', '--election-timeout=500'],
+    flags: ['--bcrypt-cost=4', ...SLOW_ELECTIONS],
   })
   const [m1, m2] = cluster.members
   const runbook = 'docs/operating/lost-majority.md'

@@ -5,7 +5,7 @@ import t from 'tap'
 import type { ClusterActivity } from '#src/tools/cli/keys/top-merge.js'
 import { containing, matches } from '#support/match.js'
 import { STEADY_LEADER, type ClusterMember } from '../../support/cluster.js'
-import { delay, waitFor } from '../../support/wait.js'
+import { delay, waitFor, waitForLog } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { AUTH_FLAGS, type Du, Operator, enableUsers, fill } from './support.js'
 
@@ -124,7 +124,7 @@ await t.test('a limit stops it', async (t) => {
   await waitFor('more calls of the others', () => others.calls > calls + 30, PATIENT)
   t.equal(flood.written, written)
   t.same([...flood.refusals], ['RESOURCE_EXHAUSTED etcdserver: limit "events" exceeded: at most 1000 keys'])
-  t.match(third.log, /"a hard limit refuses requests","rule":"events"/)
+  await waitForLog(third, '"a hard limit refuses requests","rule":"events"')
   const metrics = await (await fetch(`${third.clientUrl}/metrics`)).text()
   t.match(metrics, containing(`quorate_limit_used{resource="keys",rule="events"} ${written}\n`))
   t.notMatch(metrics, /\/registry/)

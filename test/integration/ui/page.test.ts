@@ -7,7 +7,7 @@ import { containing, matches } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { bundledBuild } from '../cli/build.js'
 import { Browser, missingBrowser } from '../../support/browser.js'
-import type { ClusterMember } from '../../support/cluster.js'
+import { type ClusterMember, SLOW_ELECTIONS } from '../../support/cluster.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
@@ -63,7 +63,7 @@ const valueOf = (text: string, start: string): number =>
 t.test('shows the status page', { skip: missingBrowser || missingOpenssl }, async (t) => {
   const workbench = new Workbench(t)
   const [cluster, browser] = await Promise.all([
-    workbench.startCluster({ size: 3, flags: ['--enable-ui', '--bcrypt-cost', '4'] }),
+    workbench.startCluster({ size: 3, flags: [...SLOW_ELECTIONS, '--enable-ui', '--bcrypt-cost', '4'] }),
     Browser.start().then((started) => workbench.own(started)),
   ])
   const [first, second, third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
