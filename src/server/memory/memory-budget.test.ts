@@ -38,6 +38,16 @@ void t.test("the witness's client takes its memory from the other shares", async
   t.ok(total(budget) <= 192 * MIB)
 })
 
+void t.test('each balance bounds the garbage, also if no account has asked for memory', async (t) => {
+  const residentMax: number[] = []
+  const budget = budgetOf(
+    { memoryLimitBytes: 256 * MIB },
+    { boundDeadBuffers: (_, residentBytesMax) => residentMax.push(residentBytesMax()) },
+  )
+  budget.balance()
+  t.same(residentMax, [256 * MIB - budget.freeBytes / 2])
+})
+
 void t.test('idle connections give way to clients and to the key index, except the newest', async (t) => {
   const budget = budgetOf({ memoryLimitBytes: 192 * MIB })
   const idle = new IdleConnections(() => budget.closeIdleFor('watcher'))
