@@ -27,6 +27,7 @@ export type Host = Required<Pick<ServerEnvironment, 'clock' | 'logger' | 'storag
 export interface SimServer {
   readonly server: Server
   readonly member: Member
+  readonly memory: MemoryBudget
   /** Parts from which the server has built the member. */
   readonly state: MemberParts
   /** Continues `Server.open`, and settles with it. */
@@ -84,7 +85,7 @@ export function createServer(name: string, host: Host, settings: ServerSettings)
               resume()
               return opening
             }
-            resolve({ server, member, state, open })
+            resolve({ server, member, memory, state, open })
           }),
       },
     })

@@ -1,0 +1,25 @@
+// Work that makes garbage without asking the ledger must reach the collector of the process through the server's wiring.
+//
+// Runs: quick, computing
+import t from 'tap'
+import { etcdserverpb as pb } from '#src/proto/index.js'
+import { bytes, make } from '#support/api/grpc.js'
+import { planTextFile, proposeAsMember } from '#support/member.js'
+import { SimCluster } from './cluster.js'
+
+t.test("a client's snapshot bounds the garbage of the process for each large value", async (t) => {
+  const cluster = new SimCluster({ parts: { planDatabaseFile: planTextFile } })
+  await cluster.boot('a')
+  const { member, memory } = cluster.leader!
+  const put = make(pb.PutRequest, { key: bytes('k'), value: Buffer.alloc(1_000_000) })
+  for (let i = 0; i < 10; i++) await cluster.drive(proposeAsMember(member, make(pb.InternalRaftRequest, { put })))
+  let bounds = 0
+  Object.assign(memory.process, { boundDeadBuffers: () => bounds++ })
+  const read = async (): Promise<number> => {
+    let sizeBytes = 0
+    for await (const { blob } of member.snapshot(new AbortController().signal)) sizeBytes += blob.length
+    return sizeBytes
+  }
+  t.ok((await cluster.drive(read())) > 10_000_000)
+  t.ok(bounds >= 10, `${bounds} times`)
+})
