@@ -136,8 +136,11 @@ export interface MemberApi {
   status(): LocalMemberStatus
   /** Returns a checksum of the whole backend, for tests of clusters. */
   hash(): Promise<number>
-  /** Hashes the keys at `revision`; 0 is the newest. */
-  hashKv(revision: number): Promise<HashKvResponse>
+  /**
+   * Hashes the keys at `revision`; 0 is the newest. The calls of clients take turns. Without `call`, the request is a
+   * peer's, and does not wait for them.
+   */
+  hashKv(revision: number, call?: { readonly canceled: boolean }): Promise<HashKvResponse>
   /** Returns the space of deleted data to the file system. Reads and writes continue meanwhile. */
   defragment(): Promise<void>
   /**

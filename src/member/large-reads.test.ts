@@ -670,6 +670,24 @@ t.test('a canceled call stops before its response has a size', async (t) => {
   t.equal(client.status, errors.contextCanceled)
 })
 
+t.test('a sort by value reserves memory for the values that it compares, also if it returns none', async (t) => {
+  const world = await (await new World(1).open(10_000_000)).fill(20, 400_000)
+  const { budget } = world.reads
+  const sorted = (sortTarget: number): Client =>
+    world.range(all({ sortTarget, sortOrder: 1, limit: 1, keysOnly: true }))
+  const byRevision = sorted(pb.SortTarget.MOD)
+  t.equal(budget.heldBytes, 0, 'other sorts read only the index')
+  const clients = Array.from({ length: 10 }, () => sorted(pb.SortTarget.VALUE))
+  await world.until(() => budget.waiting > 0)
+  t.equal(budget.waiting, 6, 'four of 1.85 MB fit the share of one client')
+  for (const client of [byRevision, ...clients]) await world.received(client)
+  t.same(
+    clients.map(({ status, response }) => status ?? (response as pb.RangeResponse).kvs.length),
+    Array(10).fill(1),
+  )
+  t.equal(budget.heldBytes, 0)
+})
+
 t.test('while the budget is used up, small reads pass, lists are refused in the end, writes wait', async (t) => {
   const world = await (await new World(1).open(1)).fill(100, 10_000)
   const { clock, reads } = world

@@ -432,8 +432,8 @@ export class Member implements MemberApi {
     return this.#hashes.ofBackend()
   }
 
-  hashKv(revision: number): Promise<HashKvResponse> {
-    return this.#hashes.ofKeys(revision)
+  hashKv(revision: number, call?: { readonly canceled: boolean }): Promise<HashKvResponse> {
+    return call === undefined ? this.#hashes.ofKeys(revision) : this.#hashes.ofKeysInTurn(revision, call)
   }
 
   defragment(): Promise<void> {

@@ -88,7 +88,7 @@ export class ResponseReader implements ViewHolder, LargeRead {
   readonly #waiter: Pick<ResultWaiter<never>, 'call' | 'onFailed'>
   #stage: 'preparing' | 'answered' | 'ended' = 'preparing'
   #failure: Status | undefined
-  /** Memory for rankings, and the total requested from the budget. */
+  /** Memory for sorting, and the total requested from the budget. */
   #rankingBytes = 0
   #reservedBytes = 0
   /** Memory that this reader has added to `ReadBudget.wholeBytes` for a small response. */
@@ -151,7 +151,7 @@ export class ResponseReader implements ViewHolder, LargeRead {
       if (i > 0 && (i % BATCH_KEYS === 0 || parts[i - 1]!.query.end !== undefined)) yield
       yield* read.countSteps()
       setCount(parts[i]!.into, read)
-      this.#rankingBytes = Math.max(this.#rankingBytes, read.rankingBytes)
+      this.#rankingBytes = Math.max(this.#rankingBytes, read.rankingBytes + read.comparingBytes)
     }
     if (this.#rankingBytes > SMALL_READ_BYTES) yield this.#reserve(reads)
     for (const read of reads) {

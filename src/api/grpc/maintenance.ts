@@ -107,7 +107,7 @@ function hashStore(member: MemberApi, call: UnaryCall<etcdserverpb.HashResponse>
 
 /** Differs: for a `revision` beyond ±(2^53 - 1), `hash_revision` shows that limit instead of the requested number. */
 function hashKv(member: MemberApi, revision: number, call: UnaryCall<etcdserverpb.HashKVResponse>): void {
-  respondWhenDone(call, member.hashKv(revision), (outcome) => {
+  respondWhenDone(call, member.hashKv(revision, call), (outcome) => {
     if (outcome.kind === 'refused') return call.fail(outcome.status)
     const { hash, compactRevision, hashRevision } = outcome
     call.respond(

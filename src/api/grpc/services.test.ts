@@ -501,6 +501,7 @@ t.test('Maintenance handles alarms, hashes and defragmentation', async (t) => {
   matches(t, hash.answer, { header: header(1), hash: 42 })
   matches(t, hashKv.answer, { header: header(9), hash: 7, compactRevision: -1, hashRevision: 3 })
   t.equal(future.status, errors.futureRevision)
+  t.equal(member.hashKvCall, future, 'so that it waits for its turn')
   matches(t, defragment.answer, { header: undefined })
   member.defragmentFailure = new Error('no space left')
   const failed = unary('etcdserverpb.Maintenance/Defragment', {})

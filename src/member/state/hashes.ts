@@ -1,5 +1,9 @@
 // Checksums for operators and for tests of clusters.
+//
+// A scan holds several MiB of rows, so a few dozen at once would exceed a small memory limit. Clients therefore get one
+// scan of each kind at a time. That costs them nothing, since all scans share one thread.
 
+import { SerialQueue } from '../../base/index.js'
 import { type Clock, type Histogram, type Metrics, exponentialBuckets } from '../../env/index.js'
 import { type Store, hashBackend } from '../../core/mvcc/index.js'
 import { errors } from '../../proto/index.js'
@@ -12,6 +16,11 @@ export class Hashes {
   readonly #committer: Pick<BackendCommitter, 'capture'>
   readonly #hashSeconds: Histogram
   readonly #hashKvSeconds: Histogram
+  /** Two queues, because a hash of the keys mostly takes a moment, and one of the backend reads every byte. */
+  readonly #backendScans = new SerialQueue()
+  readonly #keyScans = new SerialQueue()
+  /** The scan of the backend that has not started yet. */
+  #nextOfBackend: Promise<number> | undefined
 
   constructor(options: { clock: Clock; store: Store; committer: Pick<BackendCommitter, 'capture'>; metrics: Metrics }) {
     this.#clock = options.clock
@@ -23,14 +32,32 @@ export class Hashes {
     this.#hashKvSeconds = histogram('etcd_mvcc_hash_rev_duration_seconds', 'Time to hash the store at a revision.')
   }
 
-  /** Hashes the state at one applied entry, after the compactions requested so far. Writes continue meanwhile. */
-  async ofBackend(): Promise<number> {
+  /**
+   * Hashes the state at one applied entry, after the compactions requested so far. Writes continue meanwhile. Calls that
+   * arrive during a scan share the next one: the running one may lack writes that they have seen.
+   */
+  ofBackend(): Promise<number> {
+    return (this.#nextOfBackend ??= this.#backendScans.run(() => {
+      this.#nextOfBackend = undefined
+      return this.#scanBackend()
+    }))
+  }
+
+  async #scanBackend(): Promise<number> {
     const startedMs = this.#clock.monotonicMs()
     await this.#store.compacted()
     const { view } = await this.#committer.capture()
     const hash = await hashBackend(view, this.#clock).finally(() => view.close())
     this.#hashSeconds.observe((this.#clock.monotonicMs() - startedMs) / 1000)
     return hash
+  }
+
+  /** Like `ofKeys`, after the earlier calls. Skips a canceled call, or retries would queue behind their own past. */
+  ofKeysInTurn(revision: number, call: { readonly canceled: boolean }): Promise<HashKvResponse> {
+    return this.#keyScans.run<HashKvResponse>(() => {
+      if (this.#store.isClosed) return { kind: 'refused', status: errors.stopped }
+      return call.canceled ? { kind: 'refused', status: errors.contextCanceled } : this.ofKeys(revision)
+    })
   }
 
   async ofKeys(revision: number): Promise<HashKvResponse> {

@@ -142,7 +142,7 @@ export class MemoryBudget {
    * at any moment.
    */
   readonly #residentBytesMax = (): number => this.limitBytes - Math.max(0, this.freeBytes) / 2
-  /** Collects dead buffers if they take too much memory. The ledger calls it whenever an account asks for more. */
+  /** Collects dead buffers if they take too much memory. The ledger calls it before it lends beyond a floor. */
   readonly boundGarbage = (): void => this.process.boundDeadBuffers?.(this.#deadBytesMax, this.#residentBytesMax)
 
   constructor(config: BudgetConfig, process: ProcessMemory) {

@@ -63,3 +63,17 @@ t.test(
     t.not(await cluster.drive(node!.member.hash()), quiet)
   },
 )
+
+t.test("a peer's HashKV does not wait for those of clients", async (t) => {
+  const cluster = new SimCluster()
+  const [node] = await cluster.boot('a')
+  for (let i = 0; i < 50; i++) put(node!, `k${i}`, 90_000)
+  await cluster.clock.advance(500)
+  const ended: string[] = []
+  const clients = Array.from({ length: 10 }, () => node!.member.hashKv(0, { canceled: false }))
+  const peer = node!.member.hashKv(0)
+  await cluster.drive(
+    Promise.all([...clients, peer].map((one) => one.then(() => ended.push(one === peer ? 'peer' : '')))),
+  )
+  t.ok(ended.indexOf('peer') <= 1, `after ${ended.indexOf('peer')} clients`)
+})

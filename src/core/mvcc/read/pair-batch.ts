@@ -38,7 +38,7 @@ const VALUE_COST = 4 * 1024
 const ROW_COST = 16 * 1024
 /** Limits of the rows that are fetched together. */
 const FETCH_ROWS = 32
-const FETCH_BYTES = 1024 * 1024
+export const FETCH_BYTES = 1024 * 1024
 
 /** Returns the size of a KeyValue as a field of a response, with tag and length. */
 export const fieldBytes = (sizeBytes: number): number => 1 + varintSize(sizeBytes) + sizeBytes

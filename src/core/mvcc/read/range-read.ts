@@ -31,6 +31,7 @@ import { MatchWalk, RECORDS_PER_WALK_STEP } from './match-walk.js'
 import { PagedListReadAhead } from '../log/page-list.js'
 import {
   BYTES_PER_PAIR,
+  FETCH_BYTES,
   fieldBytes,
   type OnPair,
   PairBatch,
@@ -38,7 +39,7 @@ import {
   ROW_VALUES_MIN,
 } from './pair-batch.js'
 import { keyOnlyBytes, type HasKey, PairWindow, type PairWindowOptions } from './pair-window.js'
-import { type RangeQuery, tryReadKeyValue } from './range.js'
+import { type RangeQuery, SortTarget, tryReadKeyValue } from './range.js'
 import { rankingBytes, rankSteps } from './ranking.js'
 import type { RevisionLog } from '../log/revision-log.js'
 import type { Steps } from '../slices.js'
@@ -78,6 +79,9 @@ export class RangeRead {
   readonly #query: RangeQuery
   readonly #at: number
   #matches = 0
+  /** Stored size of the matches that a sort by value compares, and of the largest one. */
+  #comparedBytes = 0
+  #largestComparedBytes = 0
   /** State of the key of a single-key query, saved by `countSteps` to avoid a second lookup. */
   #one: KeyState | undefined
   /** Record ids of the pairs in the requested sort order. Not used for ascending key order. */
@@ -103,6 +107,15 @@ export class RangeRead {
     return this.#query.isInKeyOrder ? 0 : rankingBytes(this.#query, this.#matches, this.length)
   }
 
+  /**
+   * Memory for the values that a sort by value holds at once: its pivot and one fetch. It reads them all, however few
+   * pairs it returns. Known after `countSteps`.
+   */
+  get comparingBytes(): number {
+    const largestBytes = this.#largestComparedBytes
+    return largestBytes + Math.min(this.#comparedBytes, FETCH_BYTES + largestBytes)
+  }
+
   /** Whether this is a get that has found its key. Known after `countSteps`. */
   get isGet(): boolean {
     return this.#one !== undefined && !this.#query.keysOnly
@@ -121,7 +134,12 @@ export class RangeRead {
     const limit = query.limit > 0 ? query.limit : Infinity
     // Differs: with a target but no order, etcd sorts only the first `limit + 1` keys.
     const walk = this.#walk(countOnly ? 0 : isInKeyOrder ? limit + 1 : Infinity)
+    const comparesValues = !isInKeyOrder && query.target === SortTarget.value
     const onMatch = (record: KeyRecord, state: KeyState): boolean => {
+      if (comparesValues) {
+        this.#comparedBytes += state.sizeBytes
+        this.#largestComparedBytes = Math.max(this.#largestComparedBytes, state.sizeBytes)
+      }
       if (walk.matches < limit || !isInKeyOrder) this.#addSize(this.#sizeOf(record, state))
       if (walk.matches === limit - 1) this.lastKey = record.key
       return true

@@ -167,6 +167,8 @@ export class FakeMember implements MemberApi {
   clusterVersion: string | undefined = '3.7.0'
   statusFacts: Partial<LocalMemberStatus> = {}
   memberIds: bigint[] = [5n, 2n ** 64n - 1n, 1n]
+  /** The client's call that the last `hashKv` got. */
+  hashKvCall: object | undefined
   hashKvOutcome: HashKvResponse = { kind: 'ok', hash: 7, compactRevision: -1, hashRevision: 3, revision: 9 }
   defragmentFailure: Error | undefined
   /** Content of a snapshot; an error ends it. */
@@ -288,7 +290,8 @@ export class FakeMember implements MemberApi {
     return Promise.resolve(42)
   }
 
-  hashKv(revision: number): Promise<HashKvResponse> {
+  hashKv(revision: number, call?: object): Promise<HashKvResponse> {
+    this.hashKvCall = call
     if (revision > this.revision) return Promise.resolve({ kind: 'refused', status: errors.futureRevision })
     return Promise.resolve(this.hashKvOutcome)
   }

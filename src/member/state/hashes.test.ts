@@ -1,0 +1,97 @@
+import t from 'tap'
+import { commit, key, MemoryBackend, openStore, value } from '#support/core/mvcc.js'
+import { HandClock } from '#support/env.js'
+import { rejects } from '#support/match.js'
+import { NO_LEASE } from '../../base/index.js'
+import { noMetrics } from '../../env/index.js'
+import { errors } from '../../proto/index.js'
+import type { CapturedState } from './backend-committer.js'
+import { Hashes } from './hashes.js'
+
+/** Each scan waits in `held` until the test lets it go on, or fails it. */
+const setUp = async () => {
+  const clock = new HandClock()
+  const backend = new MemoryBackend()
+  const store = await openStore(backend)
+  const held: ((failure?: Error) => void)[] = []
+  const hold = (): Promise<void> =>
+    new Promise((resolve, reject) => held.push((failure) => (failure === undefined ? resolve() : reject(failure))))
+  const capture = async (): Promise<CapturedState> => {
+    const view = backend.view()
+    await hold()
+    return { view } as CapturedState
+  }
+  const hashKv = store.hashKv.bind(store)
+  store.hashKv = (revision) => hold().then(() => hashKv(revision))
+  const put = async (): Promise<void> => {
+    const txn = store.beginWrite()
+    txn.put(key('k'), value('v'), NO_LEASE)
+    txn.end()
+    await commit(store, backend)
+  }
+  const running = async (): Promise<number> => {
+    await clock.settle()
+    return held.length
+  }
+  const hashes = new Hashes({ clock, store, committer: { capture }, metrics: noMetrics })
+  return { hashes, store, put, running, goOn: (failure?: Error) => held.shift()!(failure) }
+}
+
+t.test('calls of Hash that arrive during a scan share the next one', async (t) => {
+  const { hashes, put, running, goOn } = await setUp()
+  const first = hashes.ofBackend()
+  t.equal(await running(), 1)
+  await put()
+  const later = Array.from({ length: 100 }, () => hashes.ofBackend())
+  t.equal(await running(), 1)
+  goOn()
+  const before = await first
+  t.equal(await running(), 1)
+  goOn()
+  const after = new Set(await Promise.all(later))
+  t.equal(after.size, 1)
+  t.notOk(after.has(before), 'they see the write that came before them')
+  t.equal(await running(), 0)
+})
+
+t.test('a failed scan fails only its own calls', async (t) => {
+  const { hashes, running, goOn } = await setUp()
+  const first = hashes.ofBackend()
+  await running()
+  const second = hashes.ofBackend()
+  goOn(new Error('disk'))
+  await rejects(t, first, /disk/)
+  await running()
+  goOn()
+  t.type(await second, 'number')
+})
+
+t.test('calls of HashKV take turns, and a canceled one scans nothing', async (t) => {
+  const { hashes, running, goOn } = await setUp()
+  const calls = [{ canceled: false }, { canceled: false }, { canceled: false }]
+  const [first, second, third] = calls.map((call) => hashes.ofKeysInTurn(0, call))
+  t.equal(await running(), 1)
+  calls[1]!.canceled = true
+  goOn()
+  t.equal((await first!).kind, 'ok')
+  t.same(await second, { kind: 'refused', status: errors.contextCanceled })
+  t.equal(await running(), 1)
+  goOn()
+  t.same(await third, await first)
+})
+
+t.test('HashKV does not wait for Hash', async (t) => {
+  const { hashes, running } = await setUp()
+  void hashes.ofBackend()
+  void hashes.ofKeysInTurn(0, { canceled: false })
+  t.equal(await running(), 2)
+})
+
+t.test('a waiting call of HashKV does not read a closed store', async (t) => {
+  const { hashes, store, running, goOn } = await setUp()
+  const [, second] = [0, 0].map((revision) => hashes.ofKeysInTurn(revision, { canceled: false }))
+  await running()
+  await store.close()
+  goOn()
+  t.same(await second, { kind: 'refused', status: errors.stopped })
+})
