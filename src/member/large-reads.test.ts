@@ -688,6 +688,21 @@ t.test('a sort by value reserves memory for the values that it compares, also if
   t.equal(budget.heldBytes, 0)
 })
 
+t.test('a sort of few values, or of a single large one, does not wait for a stalled list', async (t) => {
+  const world = await (await new World(1).open(1)).fill(100, 10_000)
+  world.put('zebra', Buffer.alloc(1_200_000))
+  await world.stalled()
+  const byValue = { sortTarget: pb.SortTarget.VALUE, sortOrder: 1, limit: 1, keysOnly: true }
+  for (const [from, to] of [
+    ['k', 'l'],
+    ['z', '\0'],
+  ] as const) {
+    const client = world.range(all({ ...byValue, key: bytes(from), rangeEnd: bytes(to) }))
+    await world.until(() => client.isOver || world.reads.budget.waiting > 0)
+    t.equal((client.response as pb.RangeResponse | undefined)?.kvs.length, 1, from)
+  }
+})
+
 t.test('while the budget is used up, small reads pass, lists are refused in the end, writes wait', async (t) => {
   const world = await (await new World(1).open(1)).fill(100, 10_000)
   const { clock, reads } = world

@@ -1,7 +1,7 @@
 // Checksums for operators and for tests of clusters.
 //
 // A scan holds several MiB of rows, so a few dozen at once would exceed a small memory limit. Clients therefore get one
-// scan of each kind at a time. That costs them nothing, since all scans share one thread.
+// scan of each kind at a time. More would not be faster, since all scans share one thread.
 
 import { SerialQueue } from '../../base/index.js'
 import { type Clock, type Histogram, type Metrics, exponentialBuckets } from '../../env/index.js'

@@ -78,7 +78,7 @@ export const STALLED_WATCHERS: readonly StalledShape[] = [
   { protocol: 'JSON', watchers: 150, values: [512, 15_000] },
 ]
 
-/** Calls that meet an empty store. Stored values would make some of them slow, and only the one running hash larger. */
+/** Calls that meet an empty store. Stored values would make some of them slow, but not a crowd larger. */
 export const ON_EMPTY_STORE = {
   Compact: failing(/future revision/, { revision: 1e9 }),
 

@@ -109,11 +109,12 @@ export class RangeRead {
 
   /**
    * Memory for the values that a sort by value holds at once: its pivot and one fetch. It reads them all, however few
-   * pairs it returns. Known after `countSteps`.
+   * pairs it returns. Known after `countSteps`. A sort that one fetch serves counts nothing: it is over in a moment, and
+   * would otherwise wait behind the lists of stalled clients.
    */
   get comparingBytes(): number {
-    const largestBytes = this.#largestComparedBytes
-    return largestBytes + Math.min(this.#comparedBytes, FETCH_BYTES + largestBytes)
+    if (this.#matches <= 1 || this.#comparedBytes <= FETCH_BYTES) return 0
+    return FETCH_BYTES + 2 * this.#largestComparedBytes
   }
 
   /** Whether this is a get that has found its key. Known after `countSteps`. */
