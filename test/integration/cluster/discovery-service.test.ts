@@ -124,6 +124,8 @@ t.test('uses a quorate cluster as discovery service, with TLS and a user', { ski
     flags: [
       ...['--discovery-token=t', `--discovery-endpoints=${registry.endpoint}`],
       ...['--discovery-cacert', lab.path('ca.crt'), '--discovery-user=root'],
+      // A login hashes the password, which on a busy machine outlasts the default of 2 s.
+      ...['--discovery-dial-timeout=60s', '--discovery-request-timeout=60s'],
     ],
   })
   const [member] = cluster.members as [ClusterMember]
