@@ -109,8 +109,8 @@ export class RangeRead {
 
   /**
    * Memory for the values that a sort by value holds at once: its pivot and one fetch. It reads them all, however few
-   * pairs it returns. Known after `countSteps`. A sort that one fetch serves counts nothing: it is over in a moment, and
-   * would otherwise wait behind the lists of stalled clients.
+   * pairs it returns. Known after `countSteps`. A sort of at most `FETCH_BYTES` counts nothing: it is over in a moment,
+   * and would otherwise wait behind the lists of stalled clients.
    */
   get comparingBytes(): number {
     if (this.#matches <= 1 || this.#comparedBytes <= FETCH_BYTES) return 0
