@@ -672,25 +672,27 @@ t.test('a canceled call stops before its response has a size', async (t) => {
 
 t.test('a sort by value reserves memory for the values that it compares, also if it returns none', async (t) => {
   const world = await (await new World(1).open(10_000_000)).fill(20, 400_000)
+  world.wholeBytesMax = 4_000_000
   const { budget } = world.reads
   const sorted = (sortTarget: number): Client =>
     world.range(all({ sortTarget, sortOrder: 1, limit: 1, keysOnly: true }))
   const byRevision = sorted(pb.SortTarget.MOD)
-  t.equal(budget.heldBytes, 0, 'other sorts read only the index')
+  t.equal(budget.heldBytes + budget.wholeBytes, 0, 'other sorts read only the index')
   const clients = Array.from({ length: 10 }, () => sorted(pb.SortTarget.VALUE))
   await world.until(() => budget.waiting > 0)
-  t.equal(budget.waiting, 6, 'four of 1.85 MB fit the share of one client')
+  t.equal(budget.waiting, 4, 'of 1.85 MB each, two fit among the small responses, and four in the share of one client')
   for (const client of [byRevision, ...clients]) await world.received(client)
   t.same(
     clients.map(({ status, response }) => status ?? (response as pb.RangeResponse).kvs.length),
     Array(10).fill(1),
   )
-  t.equal(budget.heldBytes, 0)
+  t.same([budget.heldBytes, budget.wholeBytes], [0, 0])
 })
 
 t.test('a sort of few values, or of a single large one, does not wait for a stalled list', async (t) => {
   const world = await (await new World(1).open(1)).fill(100, 10_000)
   world.put('zebra', Buffer.alloc(1_200_000))
+  world.wholeBytesMax = 1_100_000
   await world.stalled()
   const byValue = { sortTarget: pb.SortTarget.VALUE, sortOrder: 1, limit: 1, keysOnly: true }
   for (const [from, to] of [
@@ -701,6 +703,16 @@ t.test('a sort of few values, or of a single large one, does not wait for a stal
     await world.until(() => client.isOver || world.reads.budget.waiting > 0)
     t.equal((client.response as pb.RangeResponse | undefined)?.kvs.length, 1, from)
   }
+})
+
+t.test('a sort with a large response leaves the memory for small responses while it waits', async (t) => {
+  const world = await (await new World(1).open(1)).fill(100, 10_000)
+  const { budget } = world.reads
+  await world.stalled()
+  world.range(all({ sortTarget: pb.SortTarget.VALUE, sortOrder: 1, limit: 50 }))
+  t.ok(budget.wholeBytes > 1_000_000, 'while it sorts')
+  await world.until(() => budget.waiting > 0)
+  t.equal(budget.wholeBytes, 0)
 })
 
 t.test('while the budget is used up, small reads pass, lists are refused in the end, writes wait', async (t) => {

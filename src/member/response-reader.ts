@@ -88,10 +88,11 @@ export class ResponseReader implements ViewHolder, LargeRead {
   readonly #waiter: Pick<ResultWaiter<never>, 'call' | 'onFailed'>
   #stage: 'preparing' | 'answered' | 'ended' = 'preparing'
   #failure: Status | undefined
-  /** Memory for sorting, and the total requested from the budget. */
+  /** Memory for rankings, for the values that a sort compares, and the total requested from the budget. */
   #rankingBytes = 0
+  #comparingBytes = 0
   #reservedBytes = 0
-  /** Memory that this reader has added to `ReadBudget.wholeBytes` for a small response. */
+  /** Memory that this reader has added to `ReadBudget.wholeBytes` for a small response, or its sort. */
   #wholeBytes = 0
   /** Signaled when the budget admits the read, when the next pairs are encoded, and when the read ends. */
   readonly #wakeup = new Wakeup()
@@ -151,9 +152,13 @@ export class ResponseReader implements ViewHolder, LargeRead {
       if (i > 0 && (i % BATCH_KEYS === 0 || parts[i - 1]!.query.end !== undefined)) yield
       yield* read.countSteps()
       setCount(parts[i]!.into, read)
-      this.#rankingBytes = Math.max(this.#rankingBytes, read.rankingBytes + read.comparingBytes)
+      this.#rankingBytes = Math.max(this.#rankingBytes, read.rankingBytes)
+      this.#comparingBytes = Math.max(this.#comparingBytes, read.comparingBytes)
     }
-    if (this.#rankingBytes > SMALL_READ_BYTES) yield this.#reserve(reads)
+    // A sort whose values fit among the small responses must not wait behind the lists of stalled clients.
+    if (this.#rankingBytes <= SMALL_READ_BYTES && this.#parts.budget.fitsWhole(this.#comparingBytes))
+      this.#holdWhole(this.#comparingBytes)
+    else yield this.#reserve(reads)
     for (const read of reads) {
       if (read.rankingBytes === 0) continue
       yield* read.selectSteps(reads.length === 1 || read.rankingBytes <= KEPT_RANKING_BYTES)
@@ -162,8 +167,7 @@ export class ResponseReader implements ViewHolder, LargeRead {
     const smallBytes = smallBytesOf(reads, pairBytesMax)
     if (smallBytes !== undefined && this.#parts.budget.fitsWhole(smallBytes)) {
       // Twice the size of the pairs, because the rows that are fetched for them take as much memory.
-      this.#wholeBytes = 2 * smallBytes
-      this.#parts.budget.wholeBytes += this.#wholeBytes
+      this.#holdWhole(this.#wholeBytes + 2 * smallBytes)
       for (const { into } of parts) {
         // `shift` drops the reference to the read, so that its ranking can be freed.
         setPairs(into, yield* reads.shift()!.pairSteps())
@@ -191,10 +195,18 @@ export class ResponseReader implements ViewHolder, LargeRead {
 
   /** Requests memory from the budget. Returns a promise to yield if the read must wait. A refusal aborts the steps. */
   #reserve(reads: readonly RangeRead[]): Promise<void> | undefined {
-    this.#reservedBytes = this.#rankingBytes + reads.reduce((most, read) => Math.max(most, encodingBytes(read)), 0)
+    // A read that waits, for memory or for its client, must not keep small responses from passing.
+    this.#holdWhole(0)
+    const sortingBytes = this.#rankingBytes + this.#comparingBytes
+    this.#reservedBytes = sortingBytes + reads.reduce((most, read) => Math.max(most, encodingBytes(read)), 0)
     this.#isWaiting = true
     this.#parts.budget.request(this, this.#reservedBytes, WAITING_CALL_BYTES + reads.length * RANGE_BYTES)
     return this.#waited()
+  }
+
+  #holdWhole(sizeBytes: number): void {
+    this.#parts.budget.wholeBytes += sizeBytes - this.#wholeBytes
+    this.#wholeBytes = sizeBytes
   }
 
   #attach(into: DeferredResponseRead['into'], read: RangeRead): void {
@@ -312,8 +324,7 @@ export class ResponseReader implements ViewHolder, LargeRead {
     this.#stage = 'ended'
     this.#open = undefined
     this.view.release()
-    this.#parts.budget.wholeBytes -= this.#wholeBytes
-    this.#wholeBytes = 0
+    this.#holdWhole(0)
     if (this.#reservedBytes > 0) this.#parts.budget.release(this)
     this.#wake()
   }

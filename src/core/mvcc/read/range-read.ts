@@ -109,12 +109,11 @@ export class RangeRead {
 
   /**
    * Memory for the values that a sort by value holds at once: its pivot and one fetch. It reads them all, however few
-   * pairs it returns. Known after `countSteps`. A sort of at most `FETCH_BYTES` counts nothing: it is over in a moment,
-   * and would otherwise wait behind the lists of stalled clients.
+   * pairs it returns. Known after `countSteps`.
    */
   get comparingBytes(): number {
-    if (this.#matches <= 1 || this.#comparedBytes <= FETCH_BYTES) return 0
-    return FETCH_BYTES + 2 * this.#largestComparedBytes
+    const largestBytes = this.#largestComparedBytes
+    return this.#matches <= 1 ? 0 : largestBytes + Math.min(this.#comparedBytes, FETCH_BYTES + largestBytes)
   }
 
   /** Whether this is a get that has found its key. Known after `countSteps`. */
