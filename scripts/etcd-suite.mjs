@@ -27,7 +27,8 @@ import { copyModule, downloadModule, run } from './go-modules.mjs'
 const VERSION = 'v3.7.3'
 const PACKAGES = ['common', 'e2e', 'robustness']
 /** Tests that check delays of tens of milliseconds, or start many processes within a deadline; they run alone. */
-const ALONE = /^Test(WatchDelay|Robustness|GracefulShutdown$|MemberRemove$|V3LearnerMetricRecover$)/
+const ALONE =
+  /^Test(WatchDelay|Robustness|GracefulShutdown$|MemberRemove$|V3LearnerMetricRecover$|CtlV3ConsistentMemberList$)/
 /** Tests that use a second server, and their cases that do not. */
 const BESIDE =
   /^Test(MixVersions|ReleaseUpgrade|ClusterUpgrade|Downgrade|V2DeprecationSnapshot|RobustnessExploratory|VerifyHashKV|KV(Put|Delete|GetStream)|Lease|Member|RoleAdd_S|Status$|Txn|User(Add|List|Del|Ch)|WaitLeader$|Watch$)/
