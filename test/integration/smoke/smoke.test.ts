@@ -1,6 +1,8 @@
 // A little of every suite that needs no other program, in seconds: a server, a cluster that loses its leader, a
 // snapshot and its restore, and the Raft simulator with a few seeds.
 //
+// No client is used across a kill: under Wine, Node.js can miss the end of a connection, and a call on it then hangs.
+//
 // Runs: quick
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
@@ -39,11 +41,12 @@ t.test('one server: put, get, watch; all of it is there after SIGKILL and in a r
   watch.cancel()
   await server.kill()
   await server.restart()
-  t.equal(await get(client), 'hello')
+  const newClient = workbench.own(new GrpcClient(server.endpoint))
+  t.equal(await get(newClient), 'hello')
 
   const [file, dataDir] = [join(workbench.directory(), 'saved.db'), join(workbench.directory(), 'restored')]
   await quorate('snapshot', 'save', file, `--endpoints=${server.endpoint}`)
-  await put(client, 'later')
+  await put(newClient, 'later')
   await quorate('snapshot', 'restore', file, `--data-dir=${dataDir}`)
   const restored = await workbench.start('quorate', { dataDir })
   t.equal(await get(workbench.own(new GrpcClient(restored.endpoint))), 'hello')
@@ -53,7 +56,8 @@ t.test('three members continue without their leader, which catches up after its 
   const cluster = await new Workbench(t).startCluster({ kind: 'quorate', size: 3, flags: STEADY_LEADER })
   const leader = await cluster.leader()
   await put(leader.client, 'before')
-  await leader.kill()
+  // Kills it, and discards its client.
+  await leader.close()
   const next = await cluster.leader()
   t.not(next, leader)
   t.equal(await get(next.client), 'before')
