@@ -689,6 +689,21 @@ t.test('a sort by value reserves memory for the values that it compares, also if
   t.same([budget.heldBytes, budget.wholeBytes], [0, 0])
 })
 
+t.test('a sort of very many keys gets the memory for its ranking before it begins', async (t) => {
+  const world = await (await new World(1).open(1_000_000_000)).fill(20_000, 1)
+  const { budget } = world.reads
+  const reservedBy = async (more: object): Promise<number> => {
+    const client = world.range(all({ keysOnly: true, ...more }))
+    await world.until(() => budget.heldBytes > 0)
+    const { heldBytes } = budget
+    await world.received(client)
+    return heldBytes
+  }
+  const inKeyOrder = await reservedBy({})
+  const byRevision = await reservedBy({ sortTarget: pb.SortTarget.MOD, sortOrder: 1 })
+  t.ok(byRevision - inKeyOrder >= 20_000 * 8, `${byRevision} bytes against ${inKeyOrder} in key order`)
+})
+
 t.test('a sort of few values, or of a single large one, does not wait for a stalled list', async (t) => {
   const world = await (await new World(1).open(1)).fill(100, 10_000)
   world.put('zebra', Buffer.alloc(1_200_000))
