@@ -689,7 +689,7 @@ t.test('a sort by value reserves memory for the values that it compares, also if
   t.same([budget.heldBytes, budget.wholeBytes], [0, 0])
 })
 
-t.test('a sort of very many keys gets the memory for its ranking before it begins', async (t) => {
+t.test('a sort of many keys reserves memory for its ranking', async (t) => {
   const world = await (await new World(1).open(1_000_000_000)).fill(20_000, 1)
   const { budget } = world.reads
   const reservedBy = async (more: object): Promise<number> => {
