@@ -25,7 +25,7 @@ spec:
       type: RuntimeDefault
   containers:
     - name: etcd
-      image: registry.example/quorate:0.11.0
+      image: registry.example/quorate:0.12.0
       imagePullPolicy: IfNotPresent
       command:
         - etcd
