@@ -2,6 +2,7 @@
 
 import { COMMAND_SUMMARIES, FLAG_GROUPS, flagList } from '../../server/config/index.js'
 import { completeSubcommands } from './common/candidates.js'
+import { helpLines } from './common/columns.js'
 import { boolFlag, textFlag } from './common/flags.js'
 import { withProgramName } from './common/program.js'
 import { groupHelp } from './common/run.js'
@@ -19,8 +20,8 @@ const COMMANDS_BY_TASK = {
 /** Prints the help for a terminal. The commands come last, so that they stay on the screen. */
 export function helpByTask(): number {
   const name = withProgramName('quorate')
-  const width = Math.max(...Object.keys(COMMAND_SUMMARIES).map((command) => command.length))
-  const lineOf = (command: string): string => `  ${command.padEnd(width)}   ${COMMAND_SUMMARIES[command]}\n`
+  const lines = helpLines(Object.entries(COMMAND_SUMMARIES))
+  const lineOf = (command: string): string | undefined => lines[Object.keys(COMMAND_SUMMARIES).indexOf(command)]
   const groups = Object.entries(COMMANDS_BY_TASK).map(([task, names]) => `${task}:\n${names.map(lineOf).join('')}`)
   process.stdout.write(`Flags of the server
 ${flagList()}

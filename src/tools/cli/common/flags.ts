@@ -2,6 +2,7 @@
 // arguments, in any order.
 
 import { parseBoolean, parseDuration, parseInteger, quote, suggestionFor } from '../../../server/config/index.js'
+import { helpLines } from './columns.js'
 import { csvFields } from './csv.js'
 import { ETCDCTL_FLAGS } from './etcdctl.js'
 
@@ -240,10 +241,9 @@ export const flagHelp = (known: readonly Flag[]): string => {
   const rows = [...known, help]
     .sort((a, b) => (a.name < b.name ? -1 : 1))
     .map(({ name, short, kind, value, help }) => {
-      const left = `  ${short === undefined ? '    ' : `-${short}, `}--${name}${kind === 'bool' ? '' : ` ${kind}`}`
+      const left = `${short === undefined ? '    ' : `-${short}, `}--${name}${kind === 'bool' ? '' : ` ${kind}`}`
       const isZero = value === '' || value === 'false' || value === '0'
       return [left, `${help}${isZero ? '' : ` (default ${kind === 'string' ? quote(value) : value})`}`] as const
     })
-  const width = Math.max(...rows.map(([left]) => left.length))
-  return rows.map(([left, right]) => `${left.padEnd(width)}   ${right}\n`).join('')
+  return helpLines(rows).join('')
 }

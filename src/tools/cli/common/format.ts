@@ -1,5 +1,6 @@
 // Prints results in the formats of etcd's tools: simple, json, table, fields.
 
+import { widthOf } from './columns.js'
 import { type Flag, type FlagValues, boolFlag, durationFlag } from './flags.js'
 import { CommandFailed, Exit } from './run.js'
 
@@ -85,13 +86,6 @@ const shown = ({ value, text }: OutputField): string => text ?? String(value)
 
 const jsonOf = (fields: readonly OutputField[]): object =>
   Object.fromEntries(fields.map(({ json, value, data }) => [json, data ?? value]))
-
-/** Characters that take two columns of a terminal, and those that take none. */
-const WIDE =
-  /[\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\uff01-\uff60\u{20000}-\u{3fffd}\p{Emoji_Presentation}]/gu
-const COMBINING = /[\p{Mn}\p{Me}\p{Cf}]/gu
-
-const widthOf = (text: string): number => text.replace(COMBINING, '').replace(WIDE, '  ').replace(/./gsu, ' ').length
 
 /** Draws a table as etcd's tools do: titles centered, cells to the right. */
 export function tableText(titles: readonly string[], rows: readonly (readonly string[])[]): string {

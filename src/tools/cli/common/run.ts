@@ -9,6 +9,7 @@ import {
   sharedFlags,
   splitCompletionRequest,
 } from './candidates.js'
+import { helpLines } from './columns.js'
 import { ETCDCTL_FLAGS } from './etcdctl.js'
 import { type Flag, type FlagValues, flagHelp, parseFlags, wrongFlagText } from './flags.js'
 import { IS_ETCDCTL, EMULATED_TOOL, withProgramName } from './program.js'
@@ -180,10 +181,8 @@ export const runGroup = async (
 }
 
 export function groupHelp(name: string, rows: readonly (readonly [command: string, summary: string])[]): string {
-  const width = Math.max(...rows.map(([command]) => command.length))
-  const lines = rows.map(([command, summary]) => `  ${command.padEnd(width)}   ${summary}\n`)
   return (
-    `Usage:\n  ${withProgramName(name)} [command]\n\nAvailable Commands:\n${lines.join('')}` +
+    `Usage:\n  ${withProgramName(name)} [command]\n\nAvailable Commands:\n${helpLines(rows).join('')}` +
     `\nUse "${withProgramName(name)} [command] --help" for more information about a command.\n`
   )
 }

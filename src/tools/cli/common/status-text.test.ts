@@ -119,10 +119,18 @@ t.test('fits into narrow terminals', async (t) => {
 })
 
 t.test('colours change nothing else', async (t) => {
-  const terminal = { columns: 60, colours: true, nowMs: AT_MS }
-  const coloured = statusText(STATE, terminal)
-  t.match(coloured, containing('\x1b[31mnot healthy\x1b[0m'))
-  t.equal(coloured.replace(/\x1b\[\d+m/g, ''), statusText(STATE, { ...terminal, colours: false }))
+  for (const columns of [60, Infinity]) {
+    const terminal = { columns, colours: true, nowMs: AT_MS }
+    const coloured = statusText(STATE, terminal)
+    t.match(coloured, containing('\x1b[31mnot healthy\x1b[39m'))
+    t.equal(coloured.replace(/\x1b\[\d+m/g, ''), statusText(STATE, { ...terminal, colours: false }))
+  }
+})
+
+t.test('a name in wide characters keeps the columns aligned', async (t) => {
+  const members = [member('東京'), member('oslo')]
+  const text = statusText({ ...STATE, members }, { columns: Infinity, colours: false, nowMs: AT_MS })
+  t.match(text, /^ {2}東京 {2}voter.*\n {2}oslo {2}voter/m)
 })
 
 t.test('warns of certificates that have less than 14 days left', async (t) => {

@@ -1,5 +1,6 @@
 // Text of `quorate status` for a terminal of any width.
 
+import { styleText } from 'node:util'
 import {
   type ProblemsAndBackup,
   type WitnessReport,
@@ -11,7 +12,9 @@ import {
   witnessTexts,
 } from '../../../api/status/index.js'
 import type { Build } from '../../../base/index.js'
+import { formatLogTime } from '../../../host/index.js'
 import type { CertificateExpiryInfo, CertificatesBody } from '../../../server/index.js'
+import { alignedLines, widthOf } from './columns.js'
 import type { HistoryStep, HistoryWait } from './journal-page.js'
 import type { BrokenLink, LostQuorum, CanStopResult } from './status-links.js'
 
@@ -75,27 +78,26 @@ export interface Terminal {
 const STEPS_SHOWN = 10
 const DAY_MS = 86_400_000
 const GAP = '  '
-const [RED, YELLOW, GREEN, BOLD] = ['31', '33', '32', '1']
-const COLOURS = { ok: GREEN, down: RED, waiting: YELLOW, new: YELLOW, ill: RED, unknown: YELLOW }
+const COLOURS = { ok: 'green', down: 'red', waiting: 'yellow', new: 'yellow', ill: 'red', unknown: 'yellow' } as const
 
 /** Prefix of `ClusterState.problem` when the health could not be determined, as opposed to a known failure. */
 export const HEALTH_UNKNOWN_PREFIX = 'cannot check'
 
 export const statusText = (state: ClusterState, terminal: Terminal): string => {
-  const paint = (code: string, text: string): string => (terminal.colours ? `\x1b[${code}m${text}\x1b[0m` : text)
+  const paint: Paint = (style, text) => (terminal.colours ? styleText(style, text, { validateStream: false }) : text)
   const { members, alarms } = state
   const verdict = state.problem.startsWith(HEALTH_UNKNOWN_PREFIX)
-    ? paint(YELLOW, 'health unknown')
-    : paint(RED, 'not healthy')
+    ? paint('yellow', 'health unknown')
+    : paint('red', 'not healthy')
   const named = members.map((member) => ({ ...member, name: titleOf(member) }))
   const problems = clusterProblems(named)
-  const title = state.healthy ? paint(problems.length === 0 ? GREEN : YELLOW, 'healthy') : verdict
+  const title = state.healthy ? paint(problems.length === 0 ? 'green' : 'yellow', 'healthy') : verdict
   const parts = [`Cluster${state.clusterId === '' ? '' : ` ${state.clusterId}`}: ${title}\n`]
   // The hint gets a separate line, because scripts match the text of the first one.
-  if (state.healthy && problems.length > 0) parts.push(`${paint(YELLOW, 'Needs attention: see Problems')}\n`)
+  if (state.healthy && problems.length > 0) parts.push(`${paint('yellow', 'Needs attention: see Problems')}\n`)
   if (members.length > 0) parts.push(membersText(members, terminal, paint))
   const section = (heading: string, lines: readonly string[]): void => {
-    if (lines.length > 0) parts.push(`${paint(BOLD, heading)}\n${lines.join('')}`)
+    if (lines.length > 0) parts.push(`${paint('bold', heading)}\n${lines.join('')}`)
   }
   const lines = (texts: readonly string[]): string[] => texts.map((text) => wrapped(text, terminal.columns))
   const troubled = members.filter(({ problem }) => problem !== '')
@@ -108,7 +110,7 @@ export const statusText = (state: ClusterState, terminal: Terminal): string => {
   ])
   section(
     'Alarms',
-    alarms.map(({ alarm, member }) => `${GAP}${paint(RED, alarm)} at ${member}\n`),
+    alarms.map(({ alarm, member }) => `${GAP}${paint('red', alarm)} at ${member}\n`),
   )
   section('Links', lines([...state.links.map(linkText), ...unknownText(state)]))
   section('Can be stopped now', lines(stopTexts(members)))
@@ -180,7 +182,7 @@ const heldText = ({ heldVersion }: ClusterState): string[] =>
     ? []
     : [`held at ${heldVersion}, so that etcd members can rejoin; "etcdctl downgrade cancel" raises it`]
 
-type Paint = (code: string, text: string) => string
+type Paint = (style: Parameters<typeof styleText>[0], text: string) => string
 
 /** Returns a table, or a few lines for each member if the table does not fit. */
 const membersText = (members: readonly MemberState[], { columns }: Terminal, paint: Paint): string => {
@@ -188,32 +190,23 @@ const membersText = (members: readonly MemberState[], { columns }: Terminal, pai
   const rows = members.map((member) => [
     titleOf(member),
     roleText(member) || '-',
-    healthText(member),
+    paint(COLOURS[member.health], healthText(member)),
     versionText(member) || '-',
     member.lag?.toLocaleString('en') ?? '-',
     sizeText(member) || '-',
     member.endpoint,
   ])
-  const widths = titles.map((title, i) => Math.max(title.length, ...rows.map((row) => row[i]!.length)))
-  if (widths.reduce((sum, width) => sum + width + GAP.length, 0) > columns) {
-    return members.map((member, i) => blockOf(member, rows[i]!, columns, paint)).join('')
-  }
-  const line = (cells: readonly string[], member?: MemberState): string => {
-    const padded = cells.map((cell, i) => (i === 4 ? cell.padStart(widths[i]!) : cell.padEnd(widths[i]!)))
-    if (member !== undefined) padded[2] = paint(COLOURS[member.health], padded[2]!)
-    return `${padded
-      .map((cell) => GAP + cell)
-      .join('')
-      .trimEnd()}\n`
-  }
-  return line(titles) + rows.map((row, i) => line(row, members[i])).join('')
+  const table = alignedLines([titles, ...rows], GAP, (i) => titles[i] === 'LAG').map((line) => GAP + line.trimEnd())
+  return table.every((line) => widthOf(line) <= columns)
+    ? `${table.join('\n')}\n`
+    : rows.map((row) => blockOf(row, columns, paint)).join('')
 }
 
-const blockOf = (member: MemberState, row: readonly string[], columns: number, paint: Paint): string => {
-  const [name = '', role, , version, lag, data, endpoint = ''] = row
+const blockOf = (row: readonly string[], columns: number, paint: Paint): string => {
+  const [name = '', role, health, version, lag, data, endpoint = ''] = row
   const facts = [role, version, lag === '-' ? lag : `lag ${lag}`, data].filter((fact) => fact !== '-').join(', ')
   const lines = [facts, endpoint].filter((line) => line !== '').map((line) => wrapped(line, columns))
-  return `${paint(BOLD, name)} ${paint(COLOURS[member.health], healthText(member))}\n${lines.join('')}`
+  return `${paint('bold', name)} ${health}\n${lines.join('')}`
 }
 
 const roleText = ({ role, leaderPriority }: MemberState): string =>
@@ -232,7 +225,7 @@ const wrapped = (text: string, columns: number): string => {
   const lines: string[] = []
   let line = GAP.slice(1)
   for (const word of text.split(' ')) {
-    if (line.length + 1 + word.length > columns && line.trim() !== '') {
+    if (widthOf(`${line} ${word}`) > columns && line.trim() !== '') {
       lines.push(line)
       line = GAP + GAP.slice(1)
     }
@@ -243,10 +236,8 @@ const wrapped = (text: string, columns: number): string => {
 
 /** Formats a time in the local zone, with the date if it is a day old or more. */
 const clockText = (time: string, nowMs: number): string => {
-  const at = new Date(time)
-  if (Number.isNaN(at.getTime())) return time
-  const two = (value: number): string => String(value).padStart(2, '0')
-  const clock = [at.getHours(), at.getMinutes(), at.getSeconds()].map(two).join(':')
-  if (nowMs - at.getTime() < DAY_MS) return clock
-  return `${at.getFullYear()}-${two(at.getMonth() + 1)}-${two(at.getDate())} ${clock}`
+  const atMs = Date.parse(time)
+  if (Number.isNaN(atMs)) return time
+  const [day, clock = ''] = formatLogTime(atMs).split(/[T.]/)
+  return nowMs - atMs < DAY_MS ? clock : `${day} ${clock}`
 }
