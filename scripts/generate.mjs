@@ -3,9 +3,7 @@ import { spawnSync } from 'node:child_process'
 import './generate-monitoring.mjs'
 import './generate-proto.mjs'
 
-// Each of these tests compares a derived file with its source, and writes the file instead when asked. The list of
-// public names comes last, since it reads the others.
-for (const tests of [['config/flag-table', 'config/option-types', 'unfed-metrics', 'entry-code'], ['docs/surface']]) {
-  const options = { cwd: new URL('..', import.meta.url), env: { ...process.env, GENERATE: '1' }, stdio: 'inherit' }
-  if (spawnSync(process.execPath, ['scripts/test.mjs', '--package', ...tests], options).status !== 0) process.exit(1)
-}
+// Each of these tests compares a derived file with its source, and writes the file instead when asked.
+const tests = ['config/flag-table', 'config/option-types', 'unfed-metrics', 'entry-code']
+const options = { cwd: new URL('..', import.meta.url), env: { ...process.env, GENERATE: '1' }, stdio: 'inherit' }
+if (spawnSync(process.execPath, ['scripts/test.mjs', '--package', ...tests], options).status !== 0) process.exit(1)

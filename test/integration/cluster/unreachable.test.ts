@@ -1,14 +1,11 @@
 // A member that reaches no other logs the reason for each, so that operators find the cause of a missing quorum.
-import { createServer as createHttpServer } from 'node:http'
 import { type Server, createServer } from 'node:net'
 import { createServer as createTlsServer } from 'node:tls'
 import t from 'tap'
-import { getFromMember } from '#src/net/index.js'
 import { matches } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import type { ClusterMember } from '../../support/cluster.js'
-import { quorateCommand } from '../../support/quorate-command.js'
-import { HANG_MS, waitFor } from '../../support/wait.js'
+import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
 const NO_TUNNEL = 'the URL speaks only HTTP/1.1, as a reverse proxy does, and the tunnel through it failed: '
@@ -94,19 +91,4 @@ t.test('logs the cause of each unreachable member repeatedly', { skip: missingOp
   await waitFor('the missing quorum', () => unpublished().length > 0)
   matches(t, unpublished()[0], { error: 'context deadline exceeded', 'publish-timeout': '7s' })
   t.notOk(member.isReady)
-})
-
-t.test('the log and `quorate status` name an older release behind an HTTP/1.1 proxy, and the remedy', async (t) => {
-  const workbench = new Workbench(t)
-  const cluster = await workbench.makeCluster({ size: 2 })
-  const [member, hidden] = cluster.members as [ClusterMember, ClusterMember]
-  const proxy = workbench.own(createHttpServer((_request, response) => response.writeHead(404).end()))
-  await new Promise<void>((resolve) => proxy.listen(hidden.address.peer, '127.0.0.1', resolve))
-  member.launch({ initialCluster: cluster.initialCluster() })
-  const cause = /speaks only HTTP\/1\.1.*needs quorate 0\.3\.0.*let the proxy forward TCP/
-  await waitFor('the cause in the log', () => cause.test(member.log), { detail: () => member.log })
-  // Waits until the client port is read.
-  await getFromMember(member.clientUrl, '/livez', HANG_MS)
-  const { stdout } = await quorateCommand(workbench, ['status', `--endpoints=${member.clientUrl}`])
-  matches(t, stdout.replace(/\s+/g, ' '), cause)
 })

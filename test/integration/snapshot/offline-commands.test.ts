@@ -10,7 +10,6 @@ import { keysFlag } from '../encryption/secrets.js'
 import { frequentCommand } from '../../support/quorate-command.js'
 import { missing } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
-import { buildRelease, cannotBuild } from '../upgrade/build-release.js'
 import { RELEASES } from '../upgrade/releases.js'
 import { SAMPLES_DIRECTORY, unpack } from '../upgrade/samples.js'
 
@@ -45,7 +44,7 @@ const runAll = async (workbench: Workbench, dataDir: string): Promise<Record<str
   return codes
 }
 
-for (const sample of readdirSync(SAMPLES_DIRECTORY).filter((name) => name.endsWith('.tar.br'))) {
+for (const sample of readdirSync(SAMPLES_DIRECTORY).filter((name) => name.startsWith('data-'))) {
   t.test(`the store of ${sample} stays unchanged`, { skip: missing('tar') }, async (t) => {
     const workbench = new Workbench(t)
     const dataDir = unpack(sample, workbench.directory())
@@ -58,16 +57,12 @@ for (const sample of readdirSync(SAMPLES_DIRECTORY).filter((name) => name.endsWi
 }
 
 const { commit, stored } = RELEASES[0]!
-const skip = cannotBuild(commit) || missing('etcd 3.7')
-t.test(`${commit} and etcd open its directory after all commands`, { skip }, async (t) => {
+t.test(`etcd opens the directory of ${commit} after all commands`, { skip: missing('tar', 'etcd 3.7') }, async (t) => {
   const workbench = new Workbench(t)
-  const mainPath = buildRelease(commit, workbench.directory())
-  for (const flags of [{ mainPath }, { kind: 'reference', version: '3.7' }] as const) {
-    const member = (await workbench.makeCluster({ kind: 'quorate', size: 1 })).members[0]!
-    renameSync(unpack(`data-${commit}.tar.br`, workbench.directory()), member.dataDir)
-    await runAll(workbench, member.dataDir)
-    await member.start(flags)
-    const found = await member.client.call('Maintenance/HashKV', { revision: String(stored.revision) })
-    matches(t, found, { hash: stored.hash })
-  }
+  const member = (await workbench.makeCluster({ kind: 'quorate', size: 1 })).members[0]!
+  renameSync(unpack(`data-${commit}.tar.br`, workbench.directory()), member.dataDir)
+  await runAll(workbench, member.dataDir)
+  await member.start({ kind: 'reference', version: '3.7' })
+  const found = await member.client.call('Maintenance/HashKV', { revision: String(stored.revision) })
+  matches(t, found, { hash: stored.hash })
 })

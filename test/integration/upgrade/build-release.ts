@@ -40,15 +40,6 @@ export const cannotBuild = (commit: string): string | false => {
 }
 
 /**
- * Builds all that a package of the release needs in the empty `directory`.
- * @throws with the output of the failed step
- */
-export const buildPackage = (commit: string, directory: string): void => {
-  unpack(commit, directory)
-  run(process.execPath, ['scripts/build.mjs'], directory)
-}
-
-/**
  * Returns the path of the release's program. The first call builds it in the empty `directory`.
  * @throws with the output of the failed step.
  */

@@ -1,4 +1,4 @@
-// Released commits that the current build must be able to replace. Add a row for each new release, and a data directory
+// Released commits whose data the current build must be able to open. Add a row for each new release, and a data directory
 // in testdata/ when its format has changed. Fill its `member/reserve`, which is never read, with zeros: random bytes do
 // not compress. Copy it with `cp -a --sparse=always`, and pack the copy with `tar --sparse` and brotli.
 
@@ -27,15 +27,12 @@ export interface Release {
   readonly encrypted?: StoredValues
   /** Whether the samples include an archive of `quorate backup`. */
   readonly hasArchive: boolean
-  /** Whether members of the release apply requests about users and roles. */
-  readonly hasAuth: boolean
 }
 
 export const RELEASES: readonly Release[] = [
   {
     commit: '6d803db',
     dataVersion: 1,
-    hasAuth: false,
     hasArchive: false,
     stored: {
       revision: 260,
@@ -52,7 +49,6 @@ export const RELEASES: readonly Release[] = [
   {
     commit: 'aa2450f',
     dataVersion: 1,
-    hasAuth: true,
     hasArchive: true,
     stored: {
       revision: 217,
@@ -70,7 +66,6 @@ export const RELEASES: readonly Release[] = [
   {
     commit: '235b9f2',
     dataVersion: 2,
-    hasAuth: true,
     hasArchive: true,
     stored: {
       revision: 217,
@@ -100,7 +95,6 @@ export const RELEASES: readonly Release[] = [
   {
     commit: '4626e09',
     dataVersion: 2,
-    hasAuth: true,
     hasArchive: true,
     stored: {
       revision: 217,
@@ -130,7 +124,6 @@ export const RELEASES: readonly Release[] = [
   {
     commit: 'e527203',
     dataVersion: 2,
-    hasAuth: true,
     hasArchive: true,
     stored: {
       revision: 217,
@@ -160,7 +153,6 @@ export const RELEASES: readonly Release[] = [
   {
     commit: '21e29be',
     dataVersion: 2,
-    hasAuth: true,
     hasArchive: true,
     stored: {
       revision: 217,
@@ -190,7 +182,6 @@ export const RELEASES: readonly Release[] = [
   {
     commit: '005eb34',
     dataVersion: 2,
-    hasAuth: true,
     hasArchive: true,
     stored: {
       revision: 217,
@@ -220,7 +211,6 @@ export const RELEASES: readonly Release[] = [
   {
     commit: '548f22e',
     dataVersion: 2,
-    hasAuth: true,
     hasArchive: true,
     stored: {
       revision: 217,
@@ -250,7 +240,6 @@ export const RELEASES: readonly Release[] = [
   {
     commit: '73187ea',
     dataVersion: 2,
-    hasAuth: true,
     hasArchive: true,
     stored: {
       revision: 217,
@@ -280,7 +269,6 @@ export const RELEASES: readonly Release[] = [
   {
     commit: 'c59803a',
     dataVersion: 2,
-    hasAuth: true,
     hasArchive: true,
     stored: {
       revision: 217,
@@ -310,7 +298,6 @@ export const RELEASES: readonly Release[] = [
   {
     commit: '407f43d',
     dataVersion: 2,
-    hasAuth: true,
     hasArchive: true,
     stored: {
       revision: 217,
@@ -340,7 +327,6 @@ export const RELEASES: readonly Release[] = [
   {
     commit: 'dc5b8fd',
     dataVersion: 2,
-    hasAuth: true,
     hasArchive: true,
     stored: {
       revision: 217,
@@ -367,4 +353,36 @@ export const RELEASES: readonly Release[] = [
       authStore: { users: ['ann', 'root'], roles: ['app'] },
     },
   },
+  {
+    commit: '4f8bb63',
+    dataVersion: 2,
+    hasArchive: true,
+    stored: {
+      revision: 217,
+      hash: 2425279198,
+      compactRevision: 100,
+      contents: {
+        180: '6f2a9e05fb8ecef726bd9e92374d2fe7c72348cab65b79399634edff793f035d',
+        217: '91d5e61385ece9033869b5d7862f005c0324d9cdcbc25d10a436a9bb150cd40d',
+      },
+      member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:29379, false',
+      lease: { id: '3513a2e5c258d8b1', keys: ['leased/one'] },
+      authStore: { users: ['ann', 'root'], roles: ['app'] },
+    },
+    encrypted: {
+      revision: 217,
+      hash: 1136089663,
+      compactRevision: 100,
+      contents: {
+        180: '8ee293f4c539b8f3940cb21a1eabd390c584d0701cda1438347fb2c005b38a6d',
+        217: '46e3cf7bb2f98395b01004673c25f66d1efbc1adff2a752f7736dd7997303554',
+      },
+      member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:29379, false',
+      lease: { id: '3513a2e5c2add3b1', keys: ['leased/one'] },
+      authStore: { users: ['ann', 'root'], roles: ['app'] },
+    },
+  },
 ]
+
+/** Commit of the release from which a rolling upgrade must work. */
+export const LAST_RELEASE = RELEASES.at(-1)!.commit

@@ -1,21 +1,13 @@
-// Runs a program of `client-programs.ts` with one build of the client, on a server that nobody else uses. It calls only
-// what every release has, but for `follow`.
+// Runs a program of `steps.ts` with quorate's client, on a server that nobody else uses.
 import { type EtcdClient, type LiveMap, type Lock, type Watch, connect } from '#src/index.js'
-import type { ClusterMember } from '../../support/cluster.js'
-import { HANG_MS, delay, waitFor } from '../../support/wait.js'
-import { type Relay, relayTo } from '../embed/relay.js'
-import { PREFIXES, type Step, type Writer } from './client-programs.js'
-
-export interface ClientBuild {
-  readonly name: string
-  readonly connect: typeof connect
-  /** Time after which a wait for this client counts as failed. */
-  readonly patienceMs: number
-}
+import type { ClusterMember } from '../../../support/cluster.js'
+import { HANG_MS, delay, waitFor } from '../../../support/wait.js'
+import { type Relay, relayTo } from '../../../integration/embed/relay.js'
+import { PREFIXES, type Step, type Writer } from './steps.js'
 
 export const DELIVERED = 'delivered'
 /** `DELIVERED` or the fault, for each watch, map and lock of a program. */
-export type Outcomes = ReadonlyMap<string, string>
+type Outcomes = ReadonlyMap<string, string>
 
 interface Change {
   readonly type: 'put' | 'delete'
@@ -40,16 +32,12 @@ const CALM_BYTES = 10_000
 const TTL_S = 600
 const FAR = 1_000_000
 
-export const runProgram = async (
-  steps: readonly Step[],
-  build: ClientBuild,
-  server: ClusterMember,
-): Promise<Outcomes> => {
+export const runProgram = async (steps: readonly Step[], server: ClusterMember): Promise<Outcomes> => {
   const relay = await relayTo(server.clientUrl)
-  const own = await build.connect({ endpoints: relay.endpoint, timeoutMs: HANG_MS })
+  const own = await connect({ endpoints: relay.endpoint, timeoutMs: HANG_MS })
   const other = await connect({ endpoints: server.clientUrl, timeoutMs: HANG_MS })
   try {
-    return await new Run({ own, other }, build.patienceMs, server, relay).play(steps)
+    return await new Run({ own, other }, server, relay).play(steps)
   } finally {
     await Promise.all([own.close(), other.close()])
     relay.close()
@@ -58,7 +46,6 @@ export const runProgram = async (
 
 class Run {
   readonly #clients: Readonly<Record<Writer, EtcdClient>>
-  readonly #patienceMs: number
   readonly #server: ClusterMember
   readonly #relay: Relay
   readonly #outcomes = new Map<string, string>()
@@ -69,9 +56,8 @@ class Run {
   /** Oldest revision from which a watch may start. */
   #oldest = 0
 
-  constructor(clients: Record<Writer, EtcdClient>, patienceMs: number, server: ClusterMember, relay: Relay) {
+  constructor(clients: Record<Writer, EtcdClient>, server: ClusterMember, relay: Relay) {
     this.#clients = clients
-    this.#patienceMs = patienceMs
     this.#server = server
     this.#relay = relay
   }
@@ -100,7 +86,6 @@ class Run {
         return
       }
       case 'follow':
-        if (typeof own.follow !== 'function') return
         this.#maps.set(step.name, { prefix: step.prefix, map: await own.follow(step.prefix) })
         return void this.#outcomes.set(step.name, DELIVERED)
       case 'close':
@@ -256,10 +241,10 @@ class Run {
     return (await this.#clients.other.getAll('-')).revision
   }
 
-  /** Resolves with false when the patience ends. Does not wait for what has failed. */
+  /** Resolves with false at the timeout. Does not wait for what has failed. */
   #until(name: string, holds: () => boolean): Promise<boolean> {
     const isOver = (): boolean => this.#outcomes.get(name) !== DELIVERED || holds()
-    return waitFor(name, isOver, { timeoutMs: this.#patienceMs, intervalMs: 25 }).catch(() => false)
+    return waitFor(name, isOver, { intervalMs: 25 }).catch(() => false)
   }
 
   async #expect(name: string, fault: string, holds: () => boolean): Promise<void> {

@@ -1,4 +1,4 @@
-// Programs for the comparison of clients (`clients.test.ts`), as lists of steps.
+// Programs for quorate's client, as lists of steps.
 //
 // A program has no race that a watch with a stream to itself could lose: history is compacted only while every watch
 // is current on the server, and connections break only when every watch knows a revision that still exists.
@@ -108,9 +108,9 @@ const shuffled = <T>(random: SeededRandom, items: readonly T[]): T[] =>
     .sort((a, b) => a.rank - b.rank)
     .map(({ item }) => item)
 
-/** The three ways in which the watches of 0.3.0 depend on each other. */
+/** Three ways in which watches that share a stream could disturb each other. */
 export const SHARED_STREAM_PROGRAM: readonly Step[] = [
-  // Each round is a race, which that client nearly always loses.
+  // Each round is a race between the creation of the watches and the write.
   ...Array.from({ length: 10 }, (_, round): Step[] => [
     ...[1, 2, 3].map((i): Step => ({ do: 'watch', name: `opened ${round}.${i}`, prefix: 'a/', start: 'unawaited' })),
     { do: 'write', by: 'own', prefix: 'a/', count: 1 },
