@@ -26,7 +26,7 @@ export function originText(origin: Origin = 'unknown'): string {
   return `was restored at revision ${revision} (digest ${digest})`
 }
 
-export const ORIGIN_RUNBOOK = 'docs/operating/snapshots.md#if-a-step-went-wrong'
+export const ORIGIN_RUNBOOK = 'docs/operating/backup.md#if-a-step-went-wrong'
 
 export const ORIGIN_REMEDY =
   'stop each member that has the wrong data, and move its data directory and the files in any --wal-dir away; then start ' +

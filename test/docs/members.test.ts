@@ -8,7 +8,7 @@ import { example } from './examples.js'
 import { changeable, HEALTHY, HOME, Machine, missingMachines } from './machine.js'
 
 const compaction = example('docs/operating/space.md', 'etcd --auto-compaction-mode')
-const restore = example('docs/operating/snapshots.md', 'quorate snapshot restore')
+const restore = example('docs/operating/backup.md', 'quorate snapshot restore')
 const scraping = example('docs/operating/monitoring.md', 'scrape_configs:')
 const replace = example('docs/operating/cluster.md', 'old=')
 const hash = example('docs/operating/migration.md', 'revision=')

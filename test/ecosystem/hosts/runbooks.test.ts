@@ -33,9 +33,9 @@ const MANUAL = {
   renew: example('docs/operating/security.md', 'quorate cert renew'),
   check: example('docs/operating/upgrade.md', 'etcdctl endpoint status --cluster'),
   writeSnapshot: example('docs/operating/backup.md', 'quorate backup restore'),
-  sendSnapshot: example('docs/operating/snapshots.md', 'sed -i'),
-  stop: example('docs/operating/snapshots.md', 'systemctl stop'),
-  restore: example('docs/operating/snapshots.md', '. /etc/quorate/etcd.env'),
+  sendSnapshot: example('docs/operating/backup.md', 'sed -i'),
+  stop: example('docs/operating/backup.md', 'systemctl stop'),
+  restore: example('docs/operating/backup.md', '. /etc/quorate/etcd.env'),
 }
 
 /** The machines have no ssh. This packs the files and prints their target, and `onAdmin` delivers them. */

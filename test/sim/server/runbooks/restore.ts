@@ -32,7 +32,7 @@ export async function saveBackup(op: Operator): Promise<void> {
   })
 }
 
-/** docs/operating/snapshots.md, "Restore a cluster". */
+/** docs/operating/backup.md, "Restore a cluster". */
 export async function restore(op: Operator, backup: Backup): Promise<void> {
   const { world } = op
   const { machines, scenario } = world
