@@ -30,13 +30,7 @@ const SHARED_TYPES = [...SMB_TYPES, 0x6969n, 0x65735546n, 0x01021997n]
  * @throws FileLocked if the file is already locked. Other errors, such as a missing file, pass through.
  */
 export const lockFile = (path: string): Promise<FileLock> =>
-  hasAbstractSockets ? lockInKernel(path) : lockByPidFile(path)
-
-/** The name of an abstract socket starts with a zero byte. Before 1.46, libuv turns that into an empty name. */
-const hasAbstractSockets = ((): boolean => {
-  const [major = 0, minor = 0] = (process.versions.uv ?? '').split('.').map(Number)
-  return process.platform === 'linux' && (major > 1 || (major === 1 && minor >= 46))
-})()
+  process.platform === 'linux' ? lockInKernel(path) : lockByPidFile(path)
 
 const typeOfFileSystem = (path: string): Promise<bigint> =>
   statfs(path, { bigint: true }).then(
