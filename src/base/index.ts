@@ -55,6 +55,7 @@ export {
   parseUrl,
 } from './url.js'
 export { putVarint, readVarint, varintSize } from './varint.js'
+export * from './version.js'
 export { TokenBucket } from './token-bucket.js'
 export { embeddedFiles } from './embedded-files.js'
 export { splitBytes } from './pieces.js'

@@ -40,7 +40,6 @@ export type { HeldVersionStorage } from './cluster/held-version.js'
 export { DataInconsistent } from './cluster/corruption-checks.js'
 export { isPublishedVoter } from './cluster/published-voters.js'
 export { VersionTooLow } from './cluster/cluster-version.js'
-export { isLowerVersion } from './cluster/version-rules.js'
 export { forceNewCluster, withoutInterruptedForce } from './state/force-new-cluster.js'
 export {
   type DatabaseWrite,

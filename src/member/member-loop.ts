@@ -32,14 +32,13 @@ import {
   confStateJson,
   confStateOf,
 } from '../core/apply/index.js'
-import { type Index, type MemberId, NO_INDEX, NO_MEMBER, type Term, hexId } from '../base/index.js'
+import { type Index, type MemberId, NO_INDEX, NO_MEMBER, type Term, hexId, isLowerVersion } from '../base/index.js'
 import { type LogEntry, schedulerOf } from '../env/index.js'
 import type { raftpb } from '../proto/index.js'
 import type { MemberObserver } from './api.js'
 import type { Cluster } from './cluster/cluster.js'
 import { updatePeerConnections } from './cluster/peers.js'
 import type { ApplierListener } from './consensus/applier.js'
-import { isLowerVersion } from './cluster/version-rules.js'
 import type { RaftObserver } from './consensus/raft-driver.js'
 import { RequestIds } from './inflight/request-ids.js'
 import {

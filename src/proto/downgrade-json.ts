@@ -1,5 +1,7 @@
 // JSON of the row `downgrade` in the bucket `cluster`: the target version of a downgrade, as etcd stores it.
 
+import { isVersion } from '../base/index.js'
+
 export class MalformedDowngrade extends Error {
   override readonly name = 'MalformedDowngrade'
 }
@@ -22,7 +24,7 @@ export function decodeDowngradeJson(text: string): string | undefined {
   if (typeof value !== 'object' || value === null) throw new MalformedDowngrade('no JSON object')
   const { enabled, 'target-version': target } = value as Readonly<Record<string, unknown>>
   if (enabled !== true) return undefined
-  if (typeof target !== 'string' || !/^\d+\.\d+\.\d+/.test(target)) {
+  if (typeof target !== 'string' || !isVersion(target)) {
     throw new MalformedDowngrade('downgrade without a version')
   }
   return target

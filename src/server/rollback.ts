@@ -1,9 +1,10 @@
 // Decides whether a member maintains `member/snap/db` for a rollback to etcd, and how often
 // (`--quorate-etcd-database`).
 
+import { isLowerVersion } from '../base/index.js'
 import { SERVER_VERSION, type ServerConfig } from './config/index.js'
 import { type Backend, type FileSystem, type PeerNetwork, STORE_DIRECTORIES } from '../env/index.js'
-import { type LoadedState, type OpenedMemberLog, isLowerVersion } from '../member/index.js'
+import type { LoadedState, OpenedMemberLog } from '../member/index.js'
 import { type KeepDecision, KeptDatabase, OLDEST_ETCD } from './import/index.js'
 import type { DiskSpace } from './disk/disk-space.js'
 import type { ServerEnvironment } from './environment.js'

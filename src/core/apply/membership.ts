@@ -1,7 +1,7 @@
 // The members of the cluster as of the applied log. Every rule here depends only on replicated state, so that each
 // member accepts and refuses the same changes (etcd's server/etcdserver/api/membership/cluster.go).
 
-import { type MemberId, hexId } from '../../base/index.js'
+import { type MemberId, hexId, parseVersion } from '../../base/index.js'
 import type { RowSink, Status } from '../../env/index.js'
 import {
   type MemberRecord,
@@ -177,8 +177,8 @@ export class Membership {
 
   #updateEtcdMinorVersion(): void {
     // A new cluster has version 3.0 until all of its members answer.
-    const decided = minorOf(this.#clusterVersion) || NEWEST_ETCD_MINOR
-    const left = this.#downgradeTarget === undefined ? 0 : minorOf(this.#downgradeTarget) + 1
+    const decided = parseVersion(this.#clusterVersion ?? '').minor || NEWEST_ETCD_MINOR
+    const left = this.#downgradeTarget === undefined ? 0 : parseVersion(this.#downgradeTarget).minor + 1
     this.#etcdMinorVersion = Math.min(Math.max(decided, left), NEWEST_ETCD_MINOR)
   }
 
@@ -191,8 +191,6 @@ export class Membership {
     if (member !== undefined) this.add({ ...member, ...fields })
   }
 }
-
-const minorOf = (version: string | undefined): number => Number(version?.split('.')[1] ?? 0)
 
 export const sharesUrl = (some: readonly string[], others: readonly string[]): boolean =>
   some.some((url) => others.includes(url))

@@ -2,7 +2,7 @@
 // server/etcdserver/version/monitor.go).
 
 import type { Membership, RowBuffer } from '../../core/apply/index.js'
-import { type MemberId, NO_MEMBER, hexId } from '../../base/index.js'
+import { type MemberId, NO_MEMBER, hexId, isLowerVersion, isVersion, minorOf, shortVersion } from '../../base/index.js'
 import type { Backend, Clock, Logger, Status, Timer, Requester } from '../../env/index.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
@@ -13,7 +13,7 @@ import type { BackendCommitter } from '../state/backend-committer.js'
 import type { EtcdMembers } from './etcd-members.js'
 import type { HeldVersion } from './held-version.js'
 import type { PeerVersions, PeerQueries } from './peer-queries.js'
-import { decideVersion, isLowerVersion, minorOf, shortVersion } from './version-rules.js'
+import { decideVersion } from './version-rules.js'
 
 const CHECK_MS = 4000
 /** Lowest cluster version at which the store gets a storage version. */
@@ -265,7 +265,7 @@ export class ClusterVersion {
       const version = versions === undefined ? undefined : versionOf(versions)
       const fields = { 'remote-member-id': hexId(others[i]!.id), 'remote-member-version': version }
       if (version === undefined) return undefined
-      if (!/^\d+\.\d+\.\d+/.test(version)) {
+      if (!isVersion(version)) {
         logger.warn('failed to parse server version of remote member', {
           ...fields,
           error: `${version} is not in dotted-tri format`,

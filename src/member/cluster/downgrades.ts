@@ -3,7 +3,7 @@
 // storage version, are in cluster-version.ts.
 
 import type { Membership } from '../../core/apply/index.js'
-import type { MemberId } from '../../base/index.js'
+import { type MemberId, minorOf, shortVersion } from '../../base/index.js'
 import type { Clock, Logger, Status, Timer, Requester } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import type { DowngradeApi, DowngradeOutcome } from '../api.js'
@@ -15,7 +15,7 @@ import { downgradeRequest } from '../requests.js'
 import type { ClusterVersion } from './cluster-version.js'
 import type { PeerQueries } from './peer-queries.js'
 import type { ReleaseSupport } from './release-support.js'
-import { isDowngrade, minorOf, parseTargetVersion, shortVersion } from './version-rules.js'
+import { isDowngrade, parseTargetVersion } from './version-rules.js'
 
 export interface DowngradeOptions {
   readonly self: MemberId

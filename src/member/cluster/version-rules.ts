@@ -1,28 +1,13 @@
-// Compares versions and decides the next cluster version (etcd server/etcdserver/version). Versions are
-// `major.minor.patch`; members compare only major and minor.
+// Decides the next cluster version (etcd server/etcdserver/version).
+
+import { isLowerVersion, minorOf, parseVersion, versionAbove } from '../../base/index.js'
 
 /** Grammar of Go's semver. Pre-release and build metadata are ignored. */
 const FULL_VERSION = /^(\d+)\.(\d+)\.(\d+)(?:-(?:[\w-]+(?:\.[\w-]+)*)?)?(?:\+(?:[\w-]+(?:\.[\w-]+)*)?)?$/
 const INT64_LIMIT = 2 ** 63
 
-const numbersOf = (version: string): number[] => version.split('.').map(Number)
-
-export const minorOf = (version: string): string => `${numbersOf(version).slice(0, 2).join('.')}.0`
-
-/** Returns `major.minor`, the form in logs and in responses about downgrades. */
-export const shortVersion = (version: string): string => numbersOf(version).slice(0, 2).join('.')
-
-export function isLowerVersion(version: string, other: string): boolean {
-  const [a, b] = [numbersOf(version), numbersOf(other)]
-  for (const i of [0, 1]) if (a[i] !== b[i]) return (a[i] ?? 0) < (b[i] ?? 0)
-  return false
-}
-
 /** Reports whether a cluster may be downgraded from `from` to `to`: one minor version lower. */
-export function isDowngrade(from: string, to: string): boolean {
-  const [[major, minor], [toMajor, toMinor]] = [numbersOf(from), numbersOf(to)]
-  return major === toMajor && minor! - 1 === toMinor
-}
+export const isDowngrade = (from: string, to: string): boolean => minorOf(from) === versionAbove(to)
 
 /** Converts an operator's `X.Y` or `X.Y.Z` to `X.Y.0`; undefined when it is not a version. */
 export function parseTargetVersion(text: string): string | undefined {
@@ -51,7 +36,7 @@ const STAY: VersionDecision = { kind: 'stay' }
  */
 export function decideVersion(decided: string, lowest: string, target: string | undefined): VersionDecision {
   if (target === undefined) {
-    const isRise = isLowerVersion(decided, lowest) && numbersOf(decided)[0] === numbersOf(lowest)[0]
+    const isRise = isLowerVersion(decided, lowest) && parseVersion(decided).major === parseVersion(lowest).major
     return isRise ? { kind: 'change', to: lowest } : STAY
   }
   if (minorOf(target) === minorOf(decided)) return STAY

@@ -2,7 +2,7 @@
 
 import { AlarmSet, type AppliedPoint, Membership, RowBuffer, readAppliedPoint } from '../../core/apply/index.js'
 import { AuthStore } from '../../core/auth/index.js'
-import { EMPTY_BYTES, NO_INDEX, NO_TERM, asError } from '../../base/index.js'
+import { EMPTY_BYTES, NO_INDEX, NO_TERM, asError, isLowerVersion } from '../../base/index.js'
 import type { Backend, BackendSlice, Bucket, Clock, Logger, Metrics } from '../../env/index.js'
 import { CHECKPOINT_INTERVAL_MS, Lessor } from '../../core/lease/index.js'
 import { type CompactionObserver, type IndexRebuilder, Store, type StoreOptions } from '../../core/mvcc/index.js'
@@ -49,7 +49,7 @@ export async function loadState(
     minTtlSeconds: options.leaseMinTtlSeconds,
     checkpointIntervalMs: options.leaseCheckpoints ? CHECKPOINT_INTERVAL_MS : undefined,
     // This depends on the cluster version and not on a local flag, so that all members store the same lease rows.
-    persistCheckpoints: () => isAtLeast(membership.clusterVersion, 3, 6),
+    persistCheckpoints: () => !isLowerVersion(membership.clusterVersion ?? '', '3.6'),
     expiredRetryMs: options.expiredRetryMs,
     metrics,
   })
@@ -79,11 +79,6 @@ export async function loadState(
   const store = await Store.open(backend, storeOptions, rebuilder)
   const applied = readAppliedPoint((key) => backend.get('meta', key)) ?? { index: NO_INDEX, term: NO_TERM }
   return { applied, rows, store, lessor, alarms, membership, authStore }
-}
-
-const isAtLeast = (version: string | undefined, major: number, minor: number): boolean => {
-  const [ofMajor = 0, ofMinor = 0] = (version ?? '').split('.').map(Number)
-  return ofMajor > major || (ofMajor === major && ofMinor >= minor)
 }
 
 async function* rowsOf(backend: Backend, bucket: Bucket): AsyncIterable<BackendSlice[number]> {

@@ -3,12 +3,14 @@
 // authentication the members of a mixed cluster can diverge. We cannot follow them: patch releases share one cluster
 // version, and our own releases must replay a log alike.
 
+import { parseVersion } from '../../base/index.js'
+
 /** For each minor version of etcd 3, the first patch release with all checks. 3.7.0 has them. */
-const FIRST_STRICT_PATCH: Readonly<Record<string, number>> = { 4: 44, 5: 30, 6: 11 }
+const FIRST_STRICT_PATCH: Readonly<Record<number, number>> = { 4: 44, 5: 30, 6: 11 }
 
 /** Returns the release to which etcd `version` must be upgraded to check like us; undefined if there is no need. */
 export function releaseWithTxnChecks(version: string): string | undefined {
-  const [, minor = '', patch] = /^3\.(\d+)\.(\d+)/.exec(version) ?? []
-  const first = FIRST_STRICT_PATCH[minor]
-  return first !== undefined && Number(patch) < first ? `3.${minor}.${first}` : undefined
+  const { major, minor, patch } = parseVersion(version)
+  const first = major === 3 ? FIRST_STRICT_PATCH[minor] : undefined
+  return first !== undefined && patch < first ? `3.${minor}.${first}` : undefined
 }

@@ -1,6 +1,6 @@
 // Checks the flags of a member that starts with --initial-cluster-state=new or existing, as etcd does.
 
-import { type ClusterId, type MemberId, hexId, errorText } from '../../base/index.js'
+import { type ClusterId, type MemberId, errorText, hexId, parseVersion } from '../../base/index.js'
 import {
   type LookupHost,
   SERVER_VERSION,
@@ -238,9 +238,8 @@ export const MIN_CLUSTER_VERSION = '3.0.0'
 
 /** As in etcd, only members of the target version can join during a downgrade, and only before it takes effect. */
 function isServable(clusterVersion: string, isDowngrading: boolean): boolean {
-  const [version, own] = [clusterVersion, SERVER_VERSION].map((text) => text.split('.').map(Number))
-  const [[major = 0, minor = 0], [ownMajor = 0, ownMinor = 0]] = [version!, own!]
-  return major === ownMajor && (isDowngrading ? minor === ownMinor + 1 : minor <= ownMinor)
+  const [{ major, minor }, own] = [parseVersion(clusterVersion), parseVersion(SERVER_VERSION)]
+  return major === own.major && (isDowngrading ? minor === own.minor + 1 : minor <= own.minor)
 }
 
 /** Peer URLs of all other members in the list, sorted. */

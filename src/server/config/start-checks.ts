@@ -1,5 +1,6 @@
 // Checks that etcd makes during the start. Their errors appear in the fatal line `discovery failed`.
 
+import { isLowerVersion, parseVersion, shortVersion } from '../../base/index.js'
 import { REUSE_PORT_NEEDS } from './flags-member.js'
 import { quote, quoteList } from './go-text.js'
 import type { Settings } from './settings.js'
@@ -102,9 +103,6 @@ export const unsupportedFlagError = (settings: Settings, nodeVersion: string): s
     : undefined
 
 /** Node.js has `reusePort` from 22.12 on, except in 23.0. An unknown version is assumed to have it. */
-const hasReusePort = (nodeVersion: string): boolean => {
-  const match = /^v(\d+)\.(\d+)/.exec(nodeVersion)
-  if (match === null) return true
-  const [major, minor] = [Number(match[1]), Number(match[2])]
-  return major > 23 || (major === 23 && minor >= 1) || (major === 22 && minor >= 12)
-}
+const hasReusePort = (nodeVersion: string): boolean =>
+  parseVersion(nodeVersion).major === 0 ||
+  (!isLowerVersion(nodeVersion, '22.12') && shortVersion(nodeVersion) !== '23.0')

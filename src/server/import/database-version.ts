@@ -1,9 +1,8 @@
 // Determines the oldest version of etcd that can start with a database. etcd refuses a cluster version above its own,
 // and from 3.6 on also such a storage version. Versions are `major.minor.0`.
 
-import { EMPTY_BYTES } from '../../base/index.js'
+import { EMPTY_BYTES, isLowerVersion } from '../../base/index.js'
 import type { Bucket, RowSource } from '../../env/index.js'
-import { isLowerVersion } from '../../member/index.js'
 import type { EtcdDatabase } from '../../storage/index.js'
 
 /** Older versions of etcd ignore the storage version. */
@@ -15,12 +14,6 @@ export async function versionOfFile(database: EtcdDatabase): Promise<string | un
 
 export async function versionOfRows(rows: RowSource): Promise<string | undefined> {
   return oldestEtcd(await textOf(rows, 'cluster', 'clusterVersion'), await textOf(rows, 'meta', 'storageVersion'))
-}
-
-/** Returns the version from which a downgrade to `target` starts. */
-export function versionAbove(target: string): string {
-  const [major, minor] = target.split('.')
-  return `${major}.${Number(minor) + 1}.0`
 }
 
 function oldestEtcd(cluster: string | undefined, storage: string | undefined): string | undefined {

@@ -13,7 +13,7 @@
 // import then takes effect at the moment when the new store is completed.
 
 import type { AppliedPoint } from '../../core/apply/index.js'
-import { type Index, NO_INDEX, NO_TERM } from '../../base/index.js'
+import { type Index, NO_INDEX, NO_TERM, isLowerVersion } from '../../base/index.js'
 import type {
   BackendDirectories,
   Clock,
@@ -23,14 +23,7 @@ import type {
   RecoveredLog,
   StoreDirectory,
 } from '../../env/index.js'
-import {
-  type IndexBuilder,
-  type OpenStore,
-  buildStore,
-  completeStore,
-  isLowerVersion,
-  receivedPointOf,
-} from '../../member/index.js'
+import { type IndexBuilder, type OpenStore, buildStore, completeStore, receivedPointOf } from '../../member/index.js'
 import {
   EtcdDatabase,
   databaseIn,

@@ -11,7 +11,7 @@
 // Rejected: a refresh for each snapshot. A large store would be written without a pause.
 
 import type { AppliedPoint, Membership } from '../../core/apply/index.js'
-import { type Index, NO_INDEX, SerialQueue, formatMs } from '../../base/index.js'
+import { type Index, NO_INDEX, SerialQueue, formatMs, versionAbove } from '../../base/index.js'
 import {
   type Backend,
   type Clock,
@@ -41,7 +41,7 @@ import {
   receivedDatabaseName,
   withSource,
 } from '../../storage/index.js'
-import { versionAbove, versionOfFile, versionOfRows } from './database-version.js'
+import { versionOfFile, versionOfRows } from './database-version.js'
 import { type DatabaseState, EtcdReadableLog } from './kept-log.js'
 import { RefreshSchedule } from './refresh-schedule.js'
 

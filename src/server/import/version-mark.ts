@@ -2,9 +2,9 @@
 // (member/cluster/held-version.ts). This file finds that version, and stores it in the data directory.
 
 import { Membership, RowBuffer, replayMembership } from '../../core/apply/index.js'
-import type { Index } from '../../base/index.js'
+import { type Index, isLowerVersion } from '../../base/index.js'
 import { type FileSystem, type RecoveredLog, silentLogger } from '../../env/index.js'
-import { type HeldVersionStorage, isLowerVersion } from '../../member/index.js'
+import type { HeldVersionStorage } from '../../member/index.js'
 import { raftpb } from '../../proto/index.js'
 import { HELD_VERSION_FILE, writeTextAtomically } from '../../storage/index.js'
 

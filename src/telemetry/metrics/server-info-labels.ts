@@ -1,6 +1,6 @@
 // Info metrics: gauges with the value 1, whose labels carry the server's version, ID and similar constants.
 
-import { BUILD, hexId } from '../../base/index.js'
+import { BUILD, hexId, shortVersion } from '../../base/index.js'
 import type { MetricsRegistry } from './metrics-registry.js'
 
 export interface ServerInfoLabels {
@@ -30,7 +30,7 @@ export const addServerInfoMetrics = (
   return {
     setClusterVersion: (clusterVersion) => {
       if (current !== undefined) clusterVersions(current).set(0)
-      current = clusterVersion.split('.').slice(0, 2).join('.')
+      current = shortVersion(clusterVersion)
       clusterVersions(current).set(1)
     },
   }
