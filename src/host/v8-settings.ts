@@ -1,4 +1,4 @@
-// Tunes V8 for a server whose objects mostly live for one request. docs/internals/tuning.md has the gain of each flag.
+// Tunes V8 for a server whose objects mostly live for one request. docs/internals/runtime.md has the gain of each flag.
 
 import { type NodeGCPerformanceDetail, type PerformanceEntry, PerformanceObserver, constants } from 'node:perf_hooks'
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'

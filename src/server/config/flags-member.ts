@@ -119,7 +119,7 @@ export const memberFlags = {
   'memory-mlock': row(
     'bool',
     'false',
-    noEffect('Node.js cannot lock memory'),
+    noEffect('quorate does not lock memory'),
     'Keep the pages of the database in memory.',
   ),
   'bootstrap-defrag-threshold-megabytes': row(
