@@ -15,7 +15,6 @@ export { remoteAddressText } from './remote.js'
 export { createPeerNetwork } from './rafthttp/index.js'
 export {
   AcceptedTunnels,
-  type SupportedEntryKinds,
   type Keepalive,
   type ProxyTunnel,
   memberLinks,

@@ -188,9 +188,9 @@ const restore = patch(
       return Object.assign(original.apply(this, args), { toPast: quoratepeer.Past.PAST_UNTOLD })
     },
 )
-await run('earlier releases are asked about a lost disk', EMPTY_FIRST)
-await run('earlier releases take a late member', startsLate)
-await run('a bootstrap succeeds with an earlier release that cannot be asked', bootstrapsOneWay)
+await run('peers whose handshake tells nothing, like etcd, are asked about a lost disk', EMPTY_FIRST)
+await run('such peers take a late member', startsLate)
+await run('a bootstrap succeeds with such a peer that cannot be asked', bootstrapsOneWay)
 restore()
 
 // Loaded last, as in server.test.ts.

@@ -145,7 +145,7 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
       const tunnels = new Tunnels()
       this.control = { hello, tunnels, connect: () => this.#requestCallback(tunnels) }
     }
-    const ack = buildHelloAck(this.#context.options, code, code === PeerCode.ACCEPTED ? this.#creditBytes : 0)
+    const ack = buildHelloAck(this.#context.options, hello, code, code === PeerCode.ACCEPTED ? this.#creditBytes : 0)
     ack.incarnationId = this.#context.incarnationId
     this.#reply({ ack: Object.assign(ack, buildOriginAndServedFields(this.#context.options, hello.fromId)) })
     if (code !== PeerCode.ACCEPTED) this.#leave(() => this.#call.end())

@@ -137,26 +137,18 @@ t.test('disconnects a sender that exceeds its credit by more than a frame', asyn
   await network.close()
 })
 
-t.test(
-  'carries no entry that a member of an earlier release would refuse, until it is upgraded or removed',
-  async (t) => {
-    const { log, network, lane } = setup()
-    const { commonFrameBytes, frameBytes, frameOverheadBytes } = PEER_LIMITS
-    const fitting = commonFrameBytes - frameOverheadBytes
-    const carried = () => [fitting, fitting + 1, 2 * commonFrameBytes, frameBytes].map((size) => network.carries!(size))
-    t.ok(append(fitting).length <= commonFrameBytes)
-    lane('Control', { maxFrameBytes: commonFrameBytes }).handler.onHalfClose()
-    t.same(carried(), [true, false, false, false], 'also while it is down')
-    t.equal(log.count('refused a write that is too large for another member'), 1)
-    lane('Control', { maxFrameBytes: 2 * commonFrameBytes })
-    t.same(carried(), [true, true, false, false], 'with a raised flag')
-    lane('Control')
-    t.same(carried(), [true, true, true, false], 'upgraded')
-    network.setPeers([], [OTHER])
-    t.same(carried(), [true, true, true, true], 'alone')
-    await network.close()
-  },
-)
+t.test('carries no entry that exceeds a frame, even without peers: one may be added later', async (t) => {
+  const { log, network } = setup()
+  const { frameBytes, frameOverheadBytes } = PEER_LIMITS
+  const fitting = frameBytes - frameOverheadBytes
+  const carried = () => [fitting, fitting + 1].map((size) => network.carries!(size))
+  t.ok(append(1_000_000).length <= 1_000_000 + frameOverheadBytes)
+  t.same(carried(), [true, false])
+  network.setPeers([], [OTHER])
+  t.same(carried(), [true, false], 'alone')
+  t.equal(log.count('refused a write that is too large for another member'), 1)
+  await network.close()
+})
 
 t.test('empty frames cost credit too', async (t) => {
   const { network, lane } = setup()

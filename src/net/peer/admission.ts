@@ -4,12 +4,12 @@ import type { MemberId } from '../../base/index.js'
 import type { quoratepeer } from '../../proto/index.js'
 import { ThrottledWarnings } from './throttled-warnings.js'
 import type { NetworkHooks, PeerContext } from './context.js'
-import { type ClusterView, Lane, PeerCode, checkHello, refusalLog } from './handshake.js'
+import { type ClusterView, Lane, PeerCode, checkHello, refusalLog, refusesRelease } from './handshake.js'
 import { PEER_LIMITS } from './limits.js'
 import type { AcceptedControlLane } from './tunnel.js'
 
 /** The list of members, as seen by the handshake. */
-export interface ListedMembers extends Pick<NetworkHooks, 'onOtherOrigin'> {
+export interface ListedMembers extends Pick<NetworkHooks, 'onOtherOrigin' | 'onOlderRelease'> {
   isRemoved(id: MemberId): boolean
   isMember(id: MemberId): boolean
   /**
@@ -165,6 +165,7 @@ export class AdmittedStreams implements ClusterView {
     // Do not log expected refusals: we are still starting, or the dialer only probes for our identity.
     if (code === PeerCode.NOT_READY || hello.lane === Lane.LANE_PROBE) return
     if (code === PeerCode.ORIGIN_MISMATCH) return this.#members.onOtherOrigin(hello.fromId, hello)
+    if (refusesRelease(this.#context.options, hello, code)) return this.#members.onOlderRelease(hello.fromId, hello)
     const [message, fields] = refusalLog(code, this.#context.options, hello)
     this.#warnings.warn(`${code} ${hello.fromId}`, message, fields)
   }

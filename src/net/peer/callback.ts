@@ -127,7 +127,7 @@ export class AcceptedCallback implements StreamHandler<CallbackFrame>, AcceptedS
     const code = this.#admission.admit(this, hello)
     if (code === PeerCode.ACCEPTED) this.#tunnel = this.#admission.controlOf(this.from)?.tunnels.claim()
     const isUnwanted = code === PeerCode.ACCEPTED && this.#tunnel === undefined
-    this.#call.send(frameOf({ ack: buildHelloAck(this.#context.options, isUnwanted ? PeerCode.CLOSING : code, 0) }))
+    this.#call.send(frameOf({ ack: buildHelloAck(this.#context.options, hello, isUnwanted ? PeerCode.CLOSING : code) }))
     if (this.#tunnel === undefined) this.close()
     else this.#tunnel.attach(this)
   }

@@ -12,7 +12,7 @@ import { type OriginAndServedFields, buildHello } from './handshake.js'
 import { dialTunnel } from './http-tunnel.js'
 import { PEER_LIMITS } from './limits.js'
 import { messageName } from './messages.js'
-import type { SupportedEntryKinds, PeerNetworkOptions, TunnelServer } from './options.js'
+import type { PeerNetworkOptions, TunnelServer } from './options.js'
 import { PeerMetrics } from './peer-metrics.js'
 import { RedialThrottle } from './redials.js'
 import type { AcceptedControlLane } from './tunnel.js'
@@ -105,11 +105,6 @@ export class PeerContext {
     return delayMs * (0.8 + (0.4 * this.options.random.below(1000)) / 1000)
   }
 
-  /** Tells whether a member that understands `entryKinds` can apply this cluster's log. */
-  isEnough(entryKinds: SupportedEntryKinds): boolean {
-    return this.options.isEnough?.(entryKinds) ?? true
-  }
-
   logBufferFull({ type, from }: raftpb.Message, to: MemberId, isActive: boolean): void {
     this.options.logger.warn('dropped internal Raft message since sending buffer is full', {
       'message-type': messageName(type),
@@ -133,8 +128,8 @@ export interface NetworkHooks {
   onGone(id: MemberId): void
   /** Tells whether the member has an open stream to us. */
   hears(id: MemberId): boolean
-  /** The member's release is too old for the current state of the cluster. */
-  onTooOld(id: MemberId): void
+  /** A handshake with the member, in either direction, was refused because its release is too old. */
+  onOlderRelease(id: MemberId, process: Pick<quoratepeer.Hello, 'release' | 'incarnationId'>): void
   /** A member of our cluster reports that we were removed. */
   onRemoved(): void
   /**

@@ -36,7 +36,11 @@ t.test('each check comes before those below it', (t) => {
   }
   const hello = buildHello(other, 1, 1n as never, 5n)
   t.equal(checkHello(self, hello, 1, open), PeerCode.ACCEPTED)
-  const worst = Object.assign(buildHello(other, 1, 9n as never, 5n), { serverVersion: '3.3.9', clusterId: 8n })
+  const worst = Object.assign(buildHello(other, 1, 9n as never, 5n), {
+    serverVersion: '3.3.9',
+    clusterId: 8n,
+    release: '0.9.0',
+  })
   const cluster = { ...everythingWrong }
   const steps: [number, () => void][] = [
     [PeerCode.INCOMPATIBLE_VERSION, () => (worst.serverVersion = '3.4.0')],
@@ -45,12 +49,13 @@ t.test('each check comes before those below it', (t) => {
     [PeerCode.TO_MISMATCH, () => (worst.toId = 1n as never)],
     [PeerCode.NOT_READY, () => Object.assign(cluster, { isReady: true })],
     [PeerCode.DUPLICATE_INCARNATION, () => (cluster.hasOtherIncarnation = () => false)],
+    [PeerCode.INCOMPATIBLE_VERSION, () => (worst.release = hello.release)],
     [PeerCode.UNKNOWN_MEMBER, () => (cluster.adopt = () => true)],
     [PeerCode.ACCEPTED, () => undefined],
   ]
   for (const [code, mend] of steps) {
     t.equal(checkHello(self, worst, 1, cluster), code)
-    t.equal(buildHelloAck(self, checkHello(self, worst, 1, cluster), 0).code, code)
+    t.equal(buildHelloAck(self, worst, checkHello(self, worst, 1, cluster)).code, code)
     mend()
   }
   const with_ = (fields: object) =>

@@ -1,10 +1,11 @@
 // The handshake of every stream: the dialer identifies itself and is accepted or refused.
 
-import { hexId, originsDiffer, parseOrigin } from '../../base/index.js'
+import { BUILD, hexId, isLowerVersion, isVersion, originsDiffer, parseOrigin } from '../../base/index.js'
 import type { LogFields } from '../../env/index.js'
 import { quoratepeer } from '../../proto/index.js'
 import { PEER_LIMITS } from './limits.js'
 import type { PeerNetworkOptions } from './options.js'
+import { OLDER_RELEASE_TEXT, isFromOlderRelease } from './release.js'
 
 export const { PeerCode, Lane, Past } = quoratepeer
 export type PeerCode = quoratepeer.PeerCode
@@ -35,6 +36,7 @@ export function buildHello(
 ): quoratepeer.Hello {
   const hello = new quoratepeer.Hello()
   hello.protocolVersion = PROTOCOL_VERSION
+  hello.release = BUILD.version
   hello.lane = lane
   hello.clusterId = options.clusterId
   hello.fromId = options.memberId
@@ -58,10 +60,16 @@ export const buildOriginAndServedFields = (
   toPast: hasServed === undefined ? Past.PAST_UNTOLD : hasServed(to) ? Past.PAST_SERVED : Past.PAST_NONE,
 })
 
-export function buildHelloAck(options: PeerNetworkOptions, code: PeerCode, creditBytes: number): quoratepeer.HelloAck {
+export function buildHelloAck(
+  options: PeerNetworkOptions,
+  hello: quoratepeer.Hello,
+  code: PeerCode,
+  creditBytes = 0,
+): quoratepeer.HelloAck {
   const ack = new quoratepeer.HelloAck()
   ack.code = code
-  ack.message = codeText(code)
+  ack.message = refusesRelease(options, hello, code) ? OLDER_RELEASE_TEXT : codeText(code)
+  ack.release = BUILD.version
   ack.clusterId = options.clusterId
   ack.memberId = options.memberId
   ack.serverVersion = options.serverVersion
@@ -109,21 +117,26 @@ export function checkHello(
   if (!cluster.isReady) return PeerCode.NOT_READY
   if (cluster.hasOtherIncarnation(fromId, hello.incarnationId)) return PeerCode.DUPLICATE_INCARNATION
   if (fromId === options.memberId) return PeerCode.DUPLICATE_INCARNATION
+  // Checked late, because this refusal also closes our lanes to the member. A stray process must not cause that.
+  if (isFromOlderRelease(hello)) return PeerCode.INCOMPATIBLE_VERSION
   if (!cluster.isMember(fromId) && !(areUrls(hello.peerUrls) && cluster.adopt(hello))) return PeerCode.UNKNOWN_MEMBER
   return PeerCode.ACCEPTED
 }
 
+/** Tells whether `checkHello` returned `code` for the dialer's release of quorate, and not for its etcd version. */
+export const refusesRelease = (options: PeerNetworkOptions, hello: quoratepeer.Hello, code: PeerCode): boolean =>
+  code === PeerCode.INCOMPATIBLE_VERSION && isCompatible(options, hello)
+
+/** Compares the etcd versions. Requests of etcd members pass through here too, so it must not test the release. */
 export function isCompatible(options: PeerNetworkOptions, hello: quoratepeer.Hello): boolean {
   if (hello.protocolVersion < PROTOCOL_VERSION) return false
-  const [ours, oursMin] = [minorOf(options.serverVersion), minorOf(options.minClusterVersion)]
-  const [theirs, theirsMin] = [minorOf(hello.serverVersion), minorOf(hello.minClusterVersion)]
-  return theirs !== undefined && theirsMin !== undefined && theirs >= (oursMin ?? 0) && theirsMin <= (ours ?? 0)
-}
-
-/** Encodes major and minor version as one comparable number. */
-function minorOf(version: string): number | undefined {
-  const match = /^(\d{1,4})\.(\d{1,4})\.\d{1,6}/.exec(version)
-  return match === null ? undefined : Number(match[1]) * 10_000 + Number(match[2])
+  const { serverVersion, minClusterVersion } = hello
+  return (
+    isVersion(serverVersion) &&
+    isVersion(minClusterVersion) &&
+    !isLowerVersion(serverVersion, options.minClusterVersion) &&
+    !isLowerVersion(options.serverVersion, minClusterVersion)
+  )
 }
 
 export const areUrls = (urls: readonly string[]): boolean =>

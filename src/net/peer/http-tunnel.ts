@@ -44,10 +44,10 @@ export const tunnelTimeoutText = (cause = ONLY_HTTP1): string =>
 function statusFailure(status: number): string {
   if (status >= 500) return `status ${status}; check that the member runs, and that the proxy reaches it`
   if (status === 413) return `status 413; let the proxy accept request bodies of 1 MiB`
-  return `status ${status}; the member needs quorate 0.3.0 or later, and the proxy must forward ${TUNNEL_PATH}; or ${BYPASS}`
+  return `status ${status}; the member must run quorate, and the proxy must forward ${TUNNEL_PATH}; or ${BYPASS}`
 }
 
-/** Tells whether a failure came from a server without tunnels: etcd, or a release before 0.3.0. */
+/** Tells whether a failure came from a server without tunnels, such as etcd. */
 export const lacksTunnel = (failure: string): boolean => failure.endsWith(statusFailure(404))
 
 type TunnelOptions = Pick<PeerNetworkOptions, 'clock' | 'sockets' | 'tls' | 'localAddress'>

@@ -138,6 +138,28 @@ async function setup(t: { teardown(run: () => unknown): void }) {
 const openLanes = ({ log }: TestMember): number => log.count('established TCP streaming connection with remote peer')
 const isActive = (a: TestMember, b: TestMember['id']) => () => a.network.activeSinceMs(b) !== undefined
 
+t.test('stays closed to a process of an older release, and opens to the next one', async (t) => {
+  const { a, b, clock, stream } = await setup(t)
+  const isOlder = (): boolean => a.network.linkInspector!.links()[0]!.isOlder === true
+  const refused: Partial<quoratepeer.HelloAck>[] = [
+    { release: '0.9.0', incarnationId: 7n },
+    { release: '', incarnationId: 7n },
+    { release: '', incarnationId: 0n },
+  ]
+  for (const [i, fields] of refused.entries()) {
+    const control = await stream('Control', i + 1)
+    control.ack(fields)
+    await until(() => control.isOver)
+    t.ok(isOlder())
+    t.equal(openLanes(a), 0)
+    clock.advance(2 * PEER_LIMITS.refusedRedialMs)
+  }
+  // 0.11.0 does not name itself, and may be unable to dial us.
+  ;(await stream('Control', refused.length + 1)).ack({ release: '', incarnationId: 8n })
+  await until(isActive(a, b))
+  t.notOk(isOlder())
+})
+
 t.test('the handshake identifies the dialer', async (t) => {
   const { a, b, stream, streams } = await setup(t)
   const control = await stream('Control')

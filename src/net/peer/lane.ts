@@ -26,8 +26,8 @@ import { LaneQueue } from './lane-queue.js'
 import { tunnelTimeoutText } from './http-tunnel.js'
 import { PEER_LIMITS } from './limits.js'
 import { isProposal, isUrgent } from './messages.js'
-import type { SupportedEntryKinds } from './options.js'
 import type { PeerInstruments } from './peer-metrics.js'
+import { OLDER_RELEASE_TEXT } from './release.js'
 import { Tunnels } from './tunnel.js'
 
 export interface LaneOwner {
@@ -41,11 +41,8 @@ export interface LaneOwner {
   onFailed(lane: Lane, route: Route, reason: string, hasResponded: boolean): void
   /** Called when an open lane broke. */
   onBroken(lane: Lane, reason: string): void
-  /**
-   * Asks the member which kinds of log entries its release understands, when its handshake does not say.
-   * @throws PeerUnavailable
-   */
-  queryRelease(): Promise<SupportedEntryKinds>
+  /** Tells whether the process that sent `ack` runs a release that is too old. */
+  isOlder(ack: quoratepeer.HelloAck): boolean
   onRoundTrip(seconds: number, driftMs: number): void
 }
 
@@ -116,10 +113,6 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   #failure = ''
   #wasUncarried = false
   #wasSilent = false
-  /** Kinds of entries known to the member at the other end, as far as it has reported them. */
-  #entryKinds: SupportedEntryKinds = { hasAccounts: false, hasDowngrades: false }
-  /** The stream for which a `#queryRelease` is in progress; prevents a second query. */
-  #queried: DialedCall<quoratepeer.LaneReply> | undefined
 
   constructor(context: PeerContext, hooks: NetworkHooks, owner: LaneOwner, kind: LaneKind) {
     this.#context = context
@@ -193,6 +186,11 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     this.#dial()
   }
 
+  /** Closes the lane because the member's release is too old. It is dialled again, to notice an upgrade. */
+  refuseOlder(): void {
+    this.#fail(OLDER_RELEASE_TEXT, PEER_LIMITS.refusedRedialMs)
+  }
+
   /** Queues a message for the next `flush`. */
   push(message: raftpb.Message): void {
     const isKept = this.#state === 'waiting' && isProposal(message.type)
@@ -247,8 +245,6 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     } else if (this.#state === 'open') {
       const { readTimeoutMs, writeTimeoutMs } = this.#context
       const isStuck = this.#call?.isWritable === false && nowMs - this.#writtenMs > writeTimeoutMs
-      // The cluster may have begun to use authentication or downgrades since the lane opened. Check the member again.
-      if (!this.#context.isEnough(this.#entryKinds)) void this.#queryRelease()
       if (nowMs - this.#heardMs > readTimeoutMs) this.#fail('no answer', PEER_LIMITS.redialMs)
       else if (isStuck) this.#fail('the connection takes nothing', PEER_LIMITS.redialMs)
       else if (nowMs - this.#pingSentMs >= PEER_LIMITS.pingMs) {
@@ -338,42 +334,14 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
       this.#fail('response from another member', PEER_LIMITS.redialMs)
       return
     }
-    if (this.#context.isEnough(ack)) this.#open(ack, ack.creditBytes)
-    else void this.#queryRelease(ack.creditBytes)
+    if (!this.#owner.isOlder(ack)) return this.#open(ack.creditBytes)
+    this.refuseOlder()
+    this.#hooks.onOlderRelease(this.#owner.id, ack)
   }
 
-  /**
-   * Asks whether the member understands all kinds of log entries that this cluster uses, and refuses it if not. Some
-   * releases understand them without saying so in the handshake, so an open lane stays open until the answer arrives.
-   */
-  async #queryRelease(creditBytes = 0): Promise<void> {
-    const call = this.#call
-    if (this.#queried === call) return
-    this.#queried = call
-    const entryKinds = await this.#owner.queryRelease().catch(() => undefined)
-    if (this.#queried === call) this.#queried = undefined
-    if (this.#call !== call) return
-    if (entryKinds !== undefined && !this.#context.isEnough(entryKinds)) this.#keepAway()
-    else if (this.#state === 'open') this.#entryKinds = entryKinds ?? this.#entryKinds
-    else if (entryKinds === undefined) this.#fail('the member does not report its release', PEER_LIMITS.redialMs)
-    else this.#open(entryKinds, creditBytes)
-  }
-
-  #keepAway(): void {
-    this.#complain(
-      'refused a member whose release does not support authentication or downgrades, which this cluster uses',
-      {
-        'remote-peer-id': hexId(this.#owner.id),
-      },
-    )
-    this.#fail(codeText(PeerCode.INCOMPATIBLE_VERSION), PEER_LIMITS.refusedRedialMs)
-    this.#hooks.onTooOld(this.#owner.id)
-  }
-
-  #open(entryKinds: SupportedEntryKinds, creditBytes: number): void {
+  #open(creditBytes: number): void {
     const { options } = this.#context
     this.#state = 'open'
-    this.#entryKinds = entryKinds
     this.#creditBytes = creditBytes
     this.#seq = 0
     this.#pingSentMs = this.#heardMs
@@ -398,7 +366,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
       this.#complain('request sent was ignored by remote peer due to server version incompatibility', {
         'remote-peer-id': remote,
         'remote-peer-server-version': ack?.serverVersion,
-        error: codeText(code),
+        error: text,
       })
     } else if (code === PeerCode.CLUSTER_ID_MISMATCH) {
       delayMs = PEER_LIMITS.refusedRedialMs

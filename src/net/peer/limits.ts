@@ -21,10 +21,7 @@ export const PEER_LIMITS = {
    * other members' flags. A write that would not fit is refused before it is proposed.
    */
   frameBytes: 255 * MIB,
-  /**
-   * Largest message other than a batch. Members up to 0.9.0 apply it to batches too, unless `--max-request-bytes` is
-   * raised.
-   */
+  /** Largest message other than a batch. */
   commonFrameBytes: 16 * MIB,
   /**
    * Largest handshake frame. It is small because anybody can send one, and decoding it blocks the event loop. Beyond:

@@ -8,7 +8,7 @@ import { HandClock } from '#support/env.js'
 import { matches } from '#support/match.js'
 
 const { MessageType } = raftpb
-/** A member that offers no detour, like one of an older release with a wrong URL. */
+/** A member that offers no detour. */
 const NO_DETOUR = { callsBack: false, peerUrls: [] }
 
 const pair = async (t: { teardown(run: () => unknown): void }): Promise<[TestMember, TestMember]> => {

@@ -37,6 +37,7 @@ import type {
   TunnelServer,
 } from './options.js'
 import { Peer } from './peer.js'
+import { OLDER_RELEASE_TEXT, OLDEST_PEER_RELEASE } from './release.js'
 import { AcceptedSnapshot, IncomingSnapshots } from './snapshot-receiver.js'
 import { SnapshotSender } from './snapshot-sender.js'
 import type { AcceptedControlLane } from './tunnel.js'
@@ -100,20 +101,14 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkInspector, NetworkHooks
   }
 
   carries(entryBytes: number): boolean {
-    const frameBytes = entryBytes + PEER_LIMITS.frameOverheadBytes
-    if (frameBytes <= PEER_LIMITS.commonFrameBytes) return true
-    for (const peer of this.#peers.values()) {
-      if (!peer.refuses(frameBytes)) continue
-      const isOld = peer.frameBytesMax < PEER_LIMITS.frameBytes
-      this.#warnings.warn(`${peer.id} frame`, 'refused a write that is too large for another member', {
-        'remote-peer-id': hexId(peer.id),
-        'request-bytes': entryBytes,
-        'limit-bytes': peer.frameBytesMax - PEER_LIMITS.frameOverheadBytes,
-        remedy: isOld ? 'upgrade that member, or raise its --max-request-bytes' : 'split the request',
-      })
-      return false
-    }
-    return true
+    const limitBytes = PEER_LIMITS.frameBytes - PEER_LIMITS.frameOverheadBytes
+    if (entryBytes <= limitBytes) return true
+    this.#warnings.warn('frame', 'refused a write that is too large for another member', {
+      'request-bytes': entryBytes,
+      'limit-bytes': limitBytes,
+      remedy: 'split the request',
+    })
+    return false
   }
 
   sendTraced(request: quoratepeer.TracedRequest): void {
@@ -276,13 +271,9 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkInspector, NetworkHooks
   }
 
   onHeard(hello: quoratepeer.Hello): void {
-    const peer = this.#peers.get(hello.fromId)
     if (hello.toPast !== Past.PAST_UNTOLD)
       this.#receiver?.onHandshake?.(hello.fromId, hello.toPast === Past.PAST_SERVED)
-    if (peer === undefined) return
-    peer.frameBytesMax = Math.min(hello.maxFrameBytes, PEER_LIMITS.frameBytes)
-    peer.liveness.onMet(hello)
-    peer.start()
+    this.#peers.get(hello.fromId)?.onHeard(hello)
   }
 
   listedIncarnationOf(id: MemberId): bigint {
@@ -322,9 +313,15 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkInspector, NetworkHooks
     this.#context.options.clock.afterCallback(() => this.#receiver?.onGone?.(id))
   }
 
-  onTooOld(id: MemberId): void {
-    // Also end that member's streams to us with this code, so that its own log shows why it is refused.
-    this.#admitted.goAway(id, PeerCode.INCOMPATIBLE_VERSION)
+  onOlderRelease(id: MemberId, { release, incarnationId }: Pick<quoratepeer.Hello, 'release' | 'incarnationId'>): void {
+    this.#warnings.warn(`${id} release`, 'refused a member of an older release', {
+      'local-member-id': hexId(this.#context.options.memberId),
+      'remote-peer-id': hexId(id),
+      'remote-peer-release': release || `before ${OLDEST_PEER_RELEASE}`,
+      remedy: OLDER_RELEASE_TEXT,
+    })
+    this.#peers.get(id)?.refuseOlder(incarnationId)
+    this.#context.options.onOlderRelease?.()
   }
 
   onOtherOrigin(id: MemberId, history: OriginAndServedFields): void {

@@ -18,9 +18,6 @@ import type { quoratepeer, raftpb } from '../../proto/index.js'
 import type { Sockets } from '../sockets.js'
 import type { PeerDialTls } from '../tls/peer-tls.js'
 
-/** The kinds of log entries that a member's release understands. It would silently skip the others. */
-export type SupportedEntryKinds = Pick<quoratepeer.HelloAck, 'hasAccounts' | 'hasDowngrades'>
-
 /** The gRPC server of the peer port. */
 export interface TunnelServer {
   /** Takes ownership of `socket`. */
@@ -48,6 +45,8 @@ export interface LinkReport {
   readonly isDuplicate: boolean
   /** Origin of the other member's data (empty start or restore), if it differed from ours at the last handshake. */
   readonly otherOrigin?: Origin
+  /** Set if the other member was refused at the last handshake, because its release is too old. */
+  readonly isOlder?: true
 }
 
 /**
@@ -87,6 +86,8 @@ export interface PeerNetworkOptions {
   readonly origin?: Origin
   /** Called on both sides when a handshake fails for different origins. `hasServed` is what the other says about us. */
   readonly onOtherOrigin?: (id: MemberId, origin: Origin, hasServed: boolean) => void
+  /** Called whenever a member is refused because its release is too old. `LinkReport.isOlder` says which. */
+  readonly onOlderRelease?: () => void
   /** Timeout for connecting to a member. Once connected, `readTimeoutMs` applies to its response. */
   readonly dialTimeoutMs: number
   /** Time without a frame of the other member after which a link is broken; default `PEER_LIMITS.silenceMs`. */
@@ -110,11 +111,6 @@ export interface PeerNetworkOptions {
   /** Returns the TLS options for an HTTPS request to an etcd member. Called for every request. */
   readonly requestOptions?: (() => RequestOptions) | undefined
   /**
-   * Tells whether a member that understands `entryKinds` can apply this cluster's log. Default:
-   * true.
-   */
-  readonly isEnough?: (entryKinds: SupportedEntryKinds) => boolean
-  /**
    * Called when another member announces that it proposes a traced request. `request` is read-only, and may share
    * memory with other received data.
    */
@@ -123,8 +119,8 @@ export interface PeerNetworkOptions {
 
 export interface RaftNetwork extends PeerNetwork<raftpb.Message> {
   /**
-   * Tells all peers that a request is traced, ahead of messages that are sent later. The announcement may be lost, and
-   * older releases ignore it. `request` must not change afterwards.
+   * Tells all peers that a request is traced, ahead of messages that are sent later. The announcement may be lost.
+   * `request` must not change afterwards.
    */
   sendTraced(request: quoratepeer.TracedRequest): void
   /**

@@ -3,7 +3,7 @@
 import type { Socket } from 'node:net'
 import { type MemberId, type Origin, hexId } from '../../base/index.js'
 import type { LinkProbe } from '../../env/index.js'
-import { quoratepeer, type raftpb } from '../../proto/index.js'
+import type { quoratepeer, raftpb } from '../../proto/index.js'
 import type { NetworkHooks, PeerContext, Route } from './context.js'
 import { TunnelFallback } from './fallback.js'
 import { PeerCode, areUrls } from './handshake.js'
@@ -12,12 +12,13 @@ import { APPEND_LANE, CONTROL_LANE, Lane, type LaneOwner } from './lane.js'
 import { PEER_LIMITS } from './limits.js'
 import { LinkHealth, UNHEALTHY_LOG_INTERVAL_MS } from './link-health.js'
 import { isForAppendLane, isProposal } from './messages.js'
-import type { SupportedEntryKinds, LinkReport } from './options.js'
+import type { LinkReport } from './options.js'
 import { PeerLiveness } from './peer-liveness.js'
 import { QueryLane } from './queries.js'
+import { isOlderRelease } from './release.js'
 import { Routes, type RoutesOwner } from './routes.js'
 
-/** Logged for a member that we reach, but that neither dials us nor asks for a callback, such as an older release. */
+/** Logged for a member that we reach, but that neither dials us nor asks for a callback. */
 const UNHEARD = 'the remote member does not reach this one: check --initial-advertise-peer-urls'
 
 /** Placeholder URL for the `:authority` of calls that run through a callback. It is never dialled. */
@@ -30,8 +31,6 @@ export class Peer implements LaneOwner, RoutesOwner {
   isStranger: boolean
   /** Origin of the member's data, if it differed from ours at the last handshake. */
   otherOrigin: Origin | undefined
-  /** Largest frame that the member accepts, from its last hello. It stays known while the member is down. */
-  frameBytesMax: number = PEER_LIMITS.frameBytes
   readonly queries: QueryLane
   readonly liveness: PeerLiveness
   readonly #context: PeerContext
@@ -45,6 +44,8 @@ export class Peer implements LaneOwner, RoutesOwner {
   #duplicateSinceMs: number | undefined
   /** Set while the member speaks etcd's protocol, so that our lanes to it are not dialled. */
   #isResting = false
+  /** Incarnation ID of the member's process, while it is refused because its release is too old. */
+  #olderIncarnation: bigint | undefined
   #probedMs: number
 
   constructor(context: PeerContext, hooks: NetworkHooks, id: MemberId, urls: readonly string[], isStranger: boolean) {
@@ -100,23 +101,27 @@ export class Peer implements LaneOwner, RoutesOwner {
       dialedAt: hello === undefined || (hello.isDetour && hello.dialedUrl === '') ? undefined : hello.dialedUrl,
       isDuplicate: this.#duplicateSinceMs !== undefined || this.#context.isCopy,
       ...(this.otherOrigin && { otherOrigin: this.otherOrigin }),
+      ...(this.#olderIncarnation !== undefined && { isOlder: true }),
     }
   }
 
-  /**
-   * Returns the route for a snapshot: one that works, or the first one to try. Returns undefined when the member's
-   * release may be too old.
-   */
+  /** Returns the route for a snapshot: one that works, or the first one to try. An older release gets none. */
   get snapshotRoute(): Route | undefined {
     if (this.#control.isOpen) return this.#control.route
-    return this.#context.isEnough({ hasAccounts: false, hasDowngrades: false }) ? this.routes[0] : undefined
+    return this.#olderIncarnation === undefined ? this.routes[0] : undefined
   }
 
-  /**
-   * Tells whether a frame is too large for this member. False for etcd members and for peers outside the member list.
-   */
-  refuses(frameBytes: number): boolean {
-    return !this.isStranger && !this.#isResting && frameBytes > this.frameBytesMax
+  /** Called when we have accepted a stream of the member. */
+  onHeard(hello: quoratepeer.Hello): void {
+    this.#olderIncarnation = undefined
+    this.liveness.onMet(hello)
+    this.start()
+  }
+
+  /** Sends nothing more to the member's process `incarnationId`, whose release is too old. */
+  refuseOlder(incarnationId: bigint): void {
+    this.#olderIncarnation = incarnationId
+    for (const lane of [this.#control, this.#append]) if (lane.isOpen) lane.refuseOlder()
   }
 
   /** Dials; lanes that wait for a retry dial at once. */
@@ -142,7 +147,7 @@ export class Peer implements LaneOwner, RoutesOwner {
     this.#control.stop()
     this.#append.stop()
     this.#routes.reset()
-    this.#duplicateSinceMs = undefined
+    this.#duplicateSinceMs = this.#olderIncarnation = undefined
     this.#health.deactivate(undefined)
   }
 
@@ -219,7 +224,7 @@ export class Peer implements LaneOwner, RoutesOwner {
 
   onOpen(lane: Lane): void {
     if (lane !== this.#control) return
-    this.otherOrigin = undefined
+    this.otherOrigin = this.#olderIncarnation = undefined
     this.#health.activate()
     const route = lane.route!
     void this.#fallback.onOpen(route)
@@ -276,14 +281,11 @@ export class Peer implements LaneOwner, RoutesOwner {
     if (options.failsOverFast === true && openMs >= PEER_LIMITS.redialMs) this.start()
   }
 
-  /**
-   * Asks the member which kinds of log entries it understands.
-   * @throws PeerUnavailable
-   */
-  queryRelease(): Promise<SupportedEntryKinds> {
-    const { name, methods } = quoratepeer.QueryService
-    const { dialTimeoutMs } = this.#context.options
-    return this.queries.query(name, methods.version, new quoratepeer.VersionRequest(), dialTimeoutMs)
+  isOlder({ release, incarnationId }: quoratepeer.HelloAck): boolean {
+    if (release !== '') return isOlderRelease(release)
+    // 0.11.0 responds like the releases before it, so only a hello tells them apart. The refusal holds for the process
+    // that sent it: the next one may be upgraded, and unable to dial us. The first releases send no incarnation ID here.
+    return this.#olderIncarnation !== undefined && [this.#olderIncarnation, 0n].includes(incarnationId)
   }
 
   onRoundTrip(seconds: number, driftMs: number): void {

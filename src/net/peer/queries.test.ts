@@ -6,6 +6,7 @@ import { PeerUnavailable, type UnaryCall, unaryMethod } from '../../env/index.js
 import { quoratepeer } from '../../proto/index.js'
 import { PEER_LIMITS } from './limits.js'
 import { guardedQueries } from './queries.js'
+import { OLDER_RELEASE_TEXT, OLDEST_PEER_RELEASE } from './release.js'
 import { CLUSTER, type TestMember, connected, join, startMember } from '#support/net/peer.js'
 import { FAR_MS, HandClock } from '#support/env.js'
 import { rejects } from '#support/match.js'
@@ -151,6 +152,8 @@ t.test('responds only to members that address this one', async (t) => {
   t.equal(await call({ ...right, 'quorate-cluster-id': 'c1 ' + 'f'.repeat(40) }), '9 cluster ID mismatch')
   t.equal(await call({ ...right, 'quorate-from-id': 'nobody' }), '9 cluster ID mismatch')
   t.equal(await call({ ...right, 'quorate-to-id': '3' }), '9 wrong to field')
+  t.equal(await call({ ...right, 'quorate-release': OLDEST_PEER_RELEASE }), 'ok')
+  t.equal(await call({ ...right, 'quorate-release': '0.9.0' }), `9 ${OLDER_RELEASE_TEXT}`)
   removed.add(1n)
   t.equal(await call(right), '7 the member has been permanently removed from the cluster')
 })

@@ -1,6 +1,14 @@
-// Queries between members: unary calls whose metadata names the cluster, the sender and the receiver.
+// Queries between members: unary calls whose metadata names the cluster, the sender, its release and the receiver.
 
-import { type ClusterId, type MemberId, type Origin, hexId, originsDiffer, parseOrigin } from '../../base/index.js'
+import {
+  BUILD,
+  type ClusterId,
+  type MemberId,
+  type Origin,
+  hexId,
+  originsDiffer,
+  parseOrigin,
+} from '../../base/index.js'
 import {
   type CallMetadata,
   Code,
@@ -22,11 +30,13 @@ import { lacksTunnel } from './http-tunnel.js'
 import { identifyPeerOnRoute, grpcNotForwardedText } from './identify.js'
 import { PEER_LIMITS } from './limits.js'
 import type { PeerNetworkOptions } from './options.js'
+import { OLDER_RELEASE_TEXT, isOlderRelease } from './release.js'
 
 const CLUSTER = 'quorate-cluster-id'
 const FROM = 'quorate-from-id'
 const TO = 'quorate-to-id'
 const ORIGIN = 'quorate-origin'
+const RELEASE = 'quorate-release'
 
 /** What the receiving member needs to check a query's cluster, sender and addressee. */
 export interface QueryGuard {
@@ -39,6 +49,7 @@ export interface QueryGuard {
 const WRONG_CLUSTER: Status = { code: Code.failedPrecondition, message: 'cluster ID mismatch' }
 const WRONG_ORIGIN: Status = { code: Code.failedPrecondition, message: codeText(PeerCode.ORIGIN_MISMATCH) }
 const REMOVED: Status = { code: Code.permissionDenied, message: REMOVED_TEXT }
+const OLDER_RELEASE: Status = { code: Code.failedPrecondition, message: OLDER_RELEASE_TEXT }
 const WRONG_MEMBER: Status = { code: Code.failedPrecondition, message: 'wrong to field' }
 
 /**
@@ -49,8 +60,8 @@ export const isRemovalReport = (error: unknown): boolean =>
   error instanceof PeerUnavailable && error.code === REMOVED.code && error.message === REMOVED.message
 
 /**
- * Wraps a service so that it refuses calls from other clusters, from removed members, or meant for another member. All
- * its methods must be unary.
+ * Wraps a service so that it refuses calls from other clusters, from removed or older members, or meant for another
+ * member. All its methods must be unary.
  */
 export const guardedQueries = (service: Service, guard: QueryGuard): Service => ({
   name: service.name,
@@ -74,6 +85,8 @@ function refusalOf(metadata: CallMetadata, guard: QueryGuard): Status | undefine
   if (idOf(metadata.get(CLUSTER)) !== guard.clusterId || from === undefined) return WRONG_CLUSTER
   if (originsDiffer(guard.origin, parseOrigin(metadata.get(ORIGIN)))) return WRONG_ORIGIN
   if (guard.isRemoved(from as MemberId)) return REMOVED
+  // A query without a release passes, because 0.11.0 sends none.
+  if (isOlderRelease(metadata.get(RELEASE) ?? '')) return OLDER_RELEASE
   return idOf(metadata.get(TO)) === guard.memberId ? undefined : WRONG_MEMBER
 }
 
@@ -100,6 +113,7 @@ export class QueryLane {
       new PreparedField(FROM, hexId(context.options.memberId), true),
       new PreparedField(TO, hexId(id), true),
       new PreparedField(ORIGIN, context.options.origin ?? 'unknown', true),
+      new PreparedField(RELEASE, BUILD.version, true),
     ]
   }
 

@@ -201,7 +201,7 @@ export class AcceptedSnapshot implements StreamHandler<quoratepeer.SnapshotFrame
     this.incarnationId = hello.incarnationId
     const code = this.#admission.admit(this, hello)
     this.#isAdmitted = code === PeerCode.ACCEPTED
-    this.#call.send(messageOf(SnapshotReply, { ack: buildHelloAck(this.#context.options, code, 0) }))
+    this.#call.send(messageOf(SnapshotReply, { ack: buildHelloAck(this.#context.options, hello, code) }))
     if (!this.#isAdmitted) this.#end()
   }
 

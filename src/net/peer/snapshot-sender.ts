@@ -6,9 +6,8 @@
 //   -> SnapshotChunk*   <- SnapshotProgress*: number of bytes stored
 //   -> SnapshotEnd      <- SnapshotResult
 
-import { createHash } from 'node:crypto'
 import { crc32c } from '@node-rs/crc32'
-import { EMPTY_BYTES, type MemberId, formatMs, hexId, errorText, humanBytes, poison } from '../../base/index.js'
+import { type MemberId, formatMs, hexId, errorText, humanBytes, poison } from '../../base/index.js'
 import { Writer, messageOf, quoratepeer, raftpb } from '../../proto/index.js'
 import type { PeerContext, Route } from './context.js'
 import { type CallListener, DialedCall } from './dialed-call.js'
@@ -119,9 +118,6 @@ export class SnapshotSender implements CallListener<quoratepeer.SnapshotReply> {
     const windowBytes = Math.max(this.#accept?.windowBytes ?? 0, 1)
     const chunkBytes = Math.max(1, Math.min(this.#accept?.maxChunkBytes ?? 1, PEER_LIMITS.snapshotChunkBytes))
 
-    // Only receivers up to release 0.4.0 need a SHA-256. Skip it otherwise: it can cost more than the rest of the
-    // transfer.
-    const hash = this.#accept?.needsNoSha256 === true ? undefined : createHash('sha256')
     const chunk = Buffer.allocUnsafeSlow(chunkBytes)
     // Reuse one buffer for all frames, which is safe once the call is writable again. A new buffer for each would pass
     // the whole snapshot through V8's external memory once more, and every 64 MiB of that cause a full garbage
@@ -131,7 +127,6 @@ export class SnapshotSender implements CallListener<quoratepeer.SnapshotReply> {
       const sizeBytes = await this.#fill(source, chunk)
       if (sizeBytes === 0) break
       const data = chunk.subarray(0, sizeBytes)
-      hash?.update(data)
       const next = new quoratepeer.SnapshotFrame()
       next.chunk = messageOf(quoratepeer.SnapshotChunk, { offset: this.#sentBytes, data, crc: crc32c(data) })
       await this.#until(
@@ -148,11 +143,7 @@ export class SnapshotSender implements CallListener<quoratepeer.SnapshotReply> {
       this.#progressMs = this.#context.nowMs()
     }
     await this.#until(() => call.isWritable)
-    const end = messageOf(quoratepeer.SnapshotEnd, {
-      totalBytes: this.#sentBytes,
-      sha256: hash?.digest() ?? EMPTY_BYTES,
-    })
-    call.write(frameOf({ end }))
+    call.write(frameOf({ end: messageOf(quoratepeer.SnapshotEnd, { totalBytes: this.#sentBytes }) }))
     await this.#until(() => this.#result !== undefined)
     return this.#result?.code === SnapshotCode.SNAPSHOT_OK
   }

@@ -17,13 +17,12 @@ export const QUORATE_PEER_HEADER: Readonly<Record<string, string>> = { [MARKER]:
 export const isFromQuorate = (headers: IncomingHttpHeaders): boolean => headers[MARKER.toLowerCase()] !== undefined
 
 /**
- * Tells from a response under `/raft` whether the sender is an etcd member. A plain 404 counts as an old quorate
- * release, which lacks these paths. Returns undefined when something else has responded, such as a proxy.
+ * Tells from a response under `/raft` whether the sender is an etcd member. Returns undefined when something else
+ * has responded, such as a proxy.
  */
-export function speaksEtcd({ headers, statusCode }: IncomingMessage): boolean | undefined {
+export function speaksEtcd({ headers }: IncomingMessage): boolean | undefined {
   if (isFromQuorate(headers)) return false
-  if (headers['x-etcd-cluster-id'] !== undefined) return true
-  return statusCode === 404 ? false : undefined
+  return headers['x-etcd-cluster-id'] === undefined ? undefined : true
 }
 
 /**

@@ -333,7 +333,7 @@ export const LeaseTimeToLiveResponseCodec: WireCodec<LeaseTimeToLiveResponse> = 
 export class LeaseBatchRequest {
   ids: LeaseId[] = []
   renews: boolean = false
-  /** The sender can complete the response of a leader that is behind. */
+  /** Always true, and read only by 0.11.0, which else gives no result while its disk is behind. */
   completes: boolean = false
 }
 
@@ -406,9 +406,8 @@ export class LeaseBatchResponse {
   ttls: number[] = []
   grantedTtls: number[] = []
   /**
-   * Only for `completes`: the last stored index of a leader whose disk lacks committed entries. Its results know no
-   * later entry, and a lease that it does not have has a granted TTL of 0 and a TTL of -1, or of -2 if a revocation of
-   * it is in the log.
+   * The last stored index of a leader whose disk lacks committed entries. Its results know no later entry, and a lease
+   * that it does not have has a granted TTL of 0 and a TTL of -1, or of -2 if a revocation of it is in the log.
    */
   behindAt: number = 0
 }
@@ -515,11 +514,10 @@ export class VersionResponse {
   server: string = ''
   /** Empty while undecided. */
   cluster: string = ''
-  /** The member applies requests about accounts; releases that do not leave the field out. */
+  /** Both always true, and read only by 0.11.0, which else refuses the first user, and downgrades. */
   hasAccounts: boolean = false
-  /** The member applies requests about downgrades; releases that do not leave the field out. */
   hasDowngrades: boolean = false
-  /** Highest version that the member supports, `major.minor.patch`; empty from releases that hold no version. */
+  /** Highest version that the member supports, `major.minor.patch`; empty from etcd. */
   supported: string = ''
 }
 
@@ -944,8 +942,9 @@ export class JoinMemberRequest {
   isRunning: boolean = false
   /** --max-learners of a read replica, which stays a learner; 0 for a member that will vote. */
   replicaLearnersMax: number = 0
-  /** The member's cluster token. Releases that send none leave `has_token` out, and are not checked. */
+  /** The member's cluster token. A request of a running member has none, and is not checked. */
   token: string = ''
+  /** True beside `token`, and read only by 0.11.0, which else skips the check. */
   hasToken: boolean = false
 }
 
@@ -1327,9 +1326,9 @@ export class Hello {
   incarnationId: bigint = 0n
   /** URLs at which the dialer can be reached. */
   peerUrls: string[] = []
-  /** The largest frame that the dialer accepts. */
+  /** The largest frame that the dialer accepts. 0.11.0 sends no larger one, and is recognized by this value. */
   maxFrameBytes: number = 0
-  /** The URL that was dialled; empty inside a callback, and from releases that dial only listed URLs. */
+  /** The URL that was dialled; empty inside a callback. */
   dialedUrl: string = ''
   /** The stream did not come by a URL of the dialer's member list. */
   isDetour: boolean = false
@@ -1337,13 +1336,15 @@ export class Hello {
   callsBack: boolean = false
   /** The dialer replaces a lost leader in the agreed order, and exchanges link probes. */
   failsOverFast: boolean = false
-  /** The dialer's rank in the order of succession. Releases that order by ID alone send no election timeout. */
+  /** The dialer's rank in the order of succession. */
   leaderPriority: number = 0
   electionMs: number = 0
   /** The dialer's knowledge of `to_id`. A member with a blank log learns from it that its disk was lost. */
   toPast: number = 0
-  /** The state from which the dialer's log began (src/base/origin.ts). Since 0.8.0. */
+  /** The state from which the dialer's log began (src/base/origin.ts). */
   origin: string = ''
+  /** The dialer's release of quorate (src/net/peer/release.ts); empty up to 0.11.0. */
+  release: string = ''
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -1423,6 +1424,10 @@ export function readHello(r: Reader, end: number, m: Hello): void {
         m.origin = r.string(end, 'quoratepeer.Hello.origin')
         break
       }
+      case 154: {
+        m.release = r.string(end, 'quoratepeer.Hello.release')
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -1431,6 +1436,10 @@ export function readHello(r: Reader, end: number, m: Hello): void {
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeHello(w: Writer, m: Hello): void {
+  if (m.release !== '') {
+    w.string(m.release)
+    w.varint32(154)
+  }
   if (m.origin !== '') {
     w.string(m.origin)
     w.varint32(146)
@@ -1569,17 +1578,17 @@ export class HelloAck {
   /** Bytes of batches that the dialer may send before it gets more credit. */
   creditBytes: number = 0
   retryAfterMs: number = 0
-  /** Like in VersionResponse, which releases before these fields return too. */
+  /** Like in VersionResponse. */
   hasAccounts: boolean = false
   hasDowngrades: boolean = false
-  /** Like in Hello; 0 from older releases. */
-  incarnationId: bigint = 0n
   /** Like in Hello. */
+  incarnationId: bigint = 0n
   failsOverFast: boolean = false
   leaderPriority: number = 0
   electionMs: number = 0
   toPast: number = 0
   origin: string = ''
+  release: string = ''
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -1651,6 +1660,10 @@ export function readHelloAck(r: Reader, end: number, m: HelloAck): void {
         m.origin = r.string(end, 'quoratepeer.HelloAck.origin')
         break
       }
+      case 138: {
+        m.release = r.string(end, 'quoratepeer.HelloAck.release')
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -1659,6 +1672,10 @@ export function readHelloAck(r: Reader, end: number, m: HelloAck): void {
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeHelloAck(w: Writer, m: HelloAck): void {
+  if (m.release !== '') {
+    w.string(m.release)
+    w.varint32(138)
+  }
   if (m.origin !== '') {
     w.string(m.origin)
     w.varint32(130)
@@ -2529,7 +2546,7 @@ export const CallbackFrameCodec: WireCodec<CallbackFrame> = {
 export class SnapshotBegin {
   transferId: bigint = 0n
   raftMessage: Uint8Array = EMPTY_BYTES
-  /** Estimated size of all chunks. Since 0.5.0. */
+  /** Estimated size of all chunks. */
   expectedBytes: number = 0
 }
 
@@ -2590,7 +2607,7 @@ export class SnapshotAccept {
   /** Bytes that may be sent beyond the confirmed ones. */
   windowBytes: number = 0
   maxChunkBytes: number = 0
-  /** The receiver relies on the offsets and checksums of the chunks. Since 0.5.0. */
+  /** Always true, and read only by 0.11.0, which else hashes the snapshot for nothing. */
   needsNoSha256: boolean = false
 }
 
@@ -2715,8 +2732,6 @@ export const SnapshotChunkCodec: WireCodec<SnapshotChunk> = {
 
 export class SnapshotEnd {
   totalBytes: number = 0
-  /** SHA-256 of all data, unless the receiver needs none. */
-  sha256: Uint8Array = EMPTY_BYTES
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -2728,10 +2743,6 @@ export function readSnapshotEnd(r: Reader, end: number, m: SnapshotEnd): void {
         m.totalBytes = r.uint53(end)
         break
       }
-      case 18: {
-        m.sha256 = r.view(end)
-        break
-      }
       default:
         r.skip(tag, end)
     }
@@ -2740,10 +2751,6 @@ export function readSnapshotEnd(r: Reader, end: number, m: SnapshotEnd): void {
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeSnapshotEnd(w: Writer, m: SnapshotEnd): void {
-  if (m.sha256.length > 0) {
-    w.bytes(m.sha256)
-    w.varint32(18)
-  }
   if (m.totalBytes !== 0) {
     w.int53(m.totalBytes)
     w.varint32(8)
@@ -3086,7 +3093,7 @@ export const QueryService = {
       request: LeaseTimeToLiveRequestCodec,
       response: LeaseTimeToLiveResponseCodec,
     },
-    /** Renews many leases on the leader, or returns their TTLs. Since 0.5.0. */
+    /** Renews many leases on the leader, or returns their TTLs. */
     leaseBatch: {
       name: 'LeaseBatch',
       kind: 'unary',
@@ -3135,7 +3142,7 @@ export const QueryService = {
       request: RebuildRequestCodec,
       response: RebuildResponseCodec,
     },
-    /** Exchanges what two members have heard of backups. Since 0.9.0. */
+    /** Exchanges what two members have heard of backups. */
     backups: {
       name: 'Backups',
       kind: 'unary',

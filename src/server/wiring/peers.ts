@@ -1,7 +1,6 @@
 // Sets up the peer port, which serves the links between members, their queries, and plain HTTP endpoints.
 
 import type { ServerEnvironment } from '../environment.js'
-import { FIRST_AUTH_REVISION } from '../../core/auth/index.js'
 import { type MemberId, NO_MEMBER, type Origin, hexId, originText } from '../../base/index.js'
 import { Invoker } from '../../api/invoker/index.js'
 import { SERVER_VERSION, type ServerConfig, urlTexts } from '../config/index.js'
@@ -19,7 +18,6 @@ import { errors, quoratepeer, type raftpb } from '../../proto/index.js'
 import {
   AcceptedTunnels,
   type GrpcServer,
-  type SupportedEntryKinds,
   type LinkReport,
   type PeerDialTls,
   type PeerNetworkOptions,
@@ -50,27 +48,20 @@ const PEER_PING_MIN_MS = 100
 export function createNetwork(
   config: ServerConfig,
   env: ServerEnvironment,
-  {
-    openedLog,
-    state,
-  }: { readonly openedLog: OpenedMemberLog; readonly state: Pick<LoadedState, 'authStore' | 'membership'> },
+  { openedLog, state }: { readonly openedLog: OpenedMemberLog; readonly state: Pick<LoadedState, 'membership'> },
   tls: PeerDialTls,
   tracing: Pick<Tracing, 'onTraced'> | undefined,
   handshake: Pick<PeerNetworkOptions, 'hasServed' | 'origin' | 'onOtherOrigin'>,
 ): RaftNetwork {
   const onTraced = tracing === undefined ? undefined : tracing.onTraced.bind(tracing)
   if (env.peers !== undefined) return env.peers.connect(openedLog.memberId, onTraced)
-  const { authStore, membership } = state
-  const isEnough = ({ hasAccounts, hasDowngrades }: SupportedEntryKinds): boolean =>
-    (hasAccounts || authStore.revision === FIRST_AUTH_REVISION) &&
-    (hasDowngrades || membership.downgradeTarget === undefined)
+  const { membership } = state
   // Also dial a peer at its URLs in --initial-cluster. If all members have moved at once, the member list is outdated.
   const otherUrlsOf = (id: MemberId): readonly string[] =>
     findsClusterAutomatically(config) ? urlTexts(config.initialCluster.get(membership.get(id)?.name ?? '') ?? []) : []
   return createPeerNetwork({
     ...networkOptions(config, env, openedLog, tls),
     onTraced,
-    isEnough,
     otherUrlsOf,
     ...handshake,
   })
