@@ -57,7 +57,7 @@ export interface PeerNetwork<Message> {
    */
   send(messages: readonly Message[]): void
   /**
-   * False if a member is known to refuse an entry with that much data. Such an entry must stay out of the
+   * False if the members' links cannot carry an entry with that much data. Such an entry must stay out of the
    * log: it would be sent for ever, and hold up all later ones. Missing in networks without such a limit.
    */
   carries?(entryBytes: number): boolean
@@ -71,11 +71,11 @@ export interface PeerNetwork<Message> {
   /** True for a member whose peer port speaks etcd's protocol; false while nothing is known of it. */
   isEtcd(id: MemberId): boolean
   /**
-   * False for a member that is known not to take part in fast failover: etcd, an earlier release, or a member that has
-   * it turned off. This method and `sendProbe` are missing in networks without fast failover.
+   * False for a member that is known not to take part in fast failover: etcd, or a member that has it turned off.
+   * This method and `sendProbe` are missing in networks without fast failover.
    */
   failsOverFast?(id: MemberId): boolean
-  /** Returns the rank from a member's last handshake, if any. Releases before 0.5.0 announce zeros. */
+  /** Returns the rank from a member's last handshake, if any. */
   rankOf?(id: MemberId): LeadershipRank | undefined
   /** Sends a probe ahead of the waiting messages. It may be lost, or replaced by the next. */
   sendProbe?(to: MemberId, probe: LinkProbe): void
@@ -113,8 +113,7 @@ export interface PeerReceiver<Message> {
   onProbe?(from: MemberId, probe: LinkProbe): void
   /**
    * Called before a stream's first message. `hasServed` says that the sender knows this member as a voter that has
-   * served before; if this member's log is empty, it has lost its disk. etcd and releases before 0.6.0 do not report
-   * it.
+   * served before; if this member's log is empty, it has lost its disk. etcd does not report it.
    */
   onHandshake?(from: MemberId, hasServed: boolean): void
   /** Called when another member of this cluster reports that this member was removed for good. */

@@ -273,9 +273,8 @@ export interface JoinRequest {
   readonly isRunning: boolean
   /** `--max-learners` of a read replica, which stays a learner; 0 for a member that will vote. */
   readonly replicaLearnersMax: number
-  /** The member's cluster token, if `hasToken`. Earlier releases send none. */
+  /** The member's cluster token. A running member sends none. */
   readonly token: string
-  readonly hasToken: boolean
 }
 
 export interface MemberReplacement {

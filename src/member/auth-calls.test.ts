@@ -11,10 +11,9 @@ import {
   grantRole,
 } from '../core/auth/index.js'
 import { ANONYMOUS, type ServerCall, type Caller, type Status, UNKNOWN, silentLogger } from '../env/index.js'
-import { authpb, errors, etcdserverpb, quoratepeer } from '../proto/index.js'
+import { errors, etcdserverpb } from '../proto/index.js'
 import { AuthCalls } from './auth-calls.js'
 import type { ReadWaiter } from './api.js'
-import { type ReleaseFeature, ReleaseSupport } from './cluster/release-support.js'
 import { HandClock } from '#support/env.js'
 import { matches } from '#support/match.js'
 
@@ -36,9 +35,6 @@ const setUp = ({ isEnabled = true, certificatesNameUsers = false } = {}) => {
   const tokens = new Map<string, TokenIdentity | Promise<TokenIdentity | undefined>>()
   const proposals: etcdserverpb.InternalRaftRequest[] = []
   const state = {
-    isOldCluster: undefined as Status | undefined,
-    asked: [] as ReleaseFeature[],
-    hasEtcd: false,
     barrier: undefined as Status | undefined,
     /** Readers waiting for the barrier; undefined lets all of them pass at once. */
     readers: undefined as ReadWaiter[] | undefined,
@@ -95,12 +91,6 @@ const setUp = ({ isEnabled = true, certificatesNameUsers = false } = {}) => {
         }),
     },
     member: { propose: (request, _caller, waiter) => waiter.onApplied(answer(request)) },
-    cluster: {
-      whyNot: async (feature) => (state.asked.push(feature), state.isOldCluster),
-      get hasEtcd() {
-        return state.hasEtcd
-      },
-    },
   })
   return { authStore, tokens, proposals, state, calls, logged }
 }
@@ -173,7 +163,7 @@ t.test("a correct password gets a token, all other logins get etcd's errors", as
     const answer = await calls.authenticate(name, password, never)
     return 'code' in answer ? answer.message : answer.token
   }
-  t.equal(await answerTo('ann', 'ann'), 'p.1')
+  t.equal(await answerTo('ann', 'ann'), 'p.0')
   t.same(proposals[0]!.authenticate, { name: 'ann', password: '', simpleToken: 'p' }, 'no password in the log')
   t.equal(await answerTo('ann', 'bob'), errors.authFailed.message)
   state.compared = 0
@@ -251,90 +241,11 @@ t.test('passwords are hashed before they reach the log', async (t) => {
   t.equal(proposals.pop()!.authUserChangePassword!.hashedPassword, 'aGFzaA==', 'in a form that all releases accept')
 })
 
-t.test('with etcd members, a token names the index before its entry', async (t) => {
-  const { calls, state, proposals } = setUp()
+t.test('a token names the index before its entry, as in etcd', async (t) => {
+  const { calls, proposals } = setUp()
   const logIn = async () => {
     const response = await calls.authenticate('ann', 'ann', never)
     return response instanceof etcdserverpb.AuthenticateResponse ? response.token : response.message
   }
-  t.equal(await logIn(), `p.${proposals.length}`)
-  state.hasEtcd = true
   t.equal(await logIn(), `p.${proposals.length - 1}`)
-})
-
-t.test('a grant that earlier releases order differently is refused while a member runs one', async (t) => {
-  const { authStore, calls, proposals, state } = setUp()
-  const ends = Array.from({ length: 12 }, (_, i) => `b${i}`)
-  const permission = (key: string, rangeEnd = '') =>
-    make(authpb.Permission, { key: Buffer.from(key), rangeEnd: Buffer.from(rangeEnd) })
-  const role = make(authpb.Role, { name: Buffer.from('r'), keyPermission: ends.map((end) => permission('b', end)) })
-  const grant = async (key: string): Promise<Status | undefined> => {
-    const perm = permission(key)
-    const authRoleGrantPermission = make(etcdserverpb.AuthRoleGrantPermissionRequest, { name: 'r', perm })
-    const request = make(etcdserverpb.InternalRaftRequest, { authRoleGrantPermission })
-    return (await calls.submit(request, ANONYMOUS)).status
-  }
-  state.isOldCluster = errors.notCapable
-  authStore.putRole(make(authpb.Role, { ...role, keyPermission: role.keyPermission.slice(1) }))
-  t.equal(await grant('a'), undefined, 'up to twelve are sorted alike')
-  t.same(state.asked, [])
-  authStore.putRole(role)
-  t.equal(await grant('a'), errors.notCapable)
-  t.same(state.asked, ['supported'])
-  t.equal(proposals.length, 1)
-  state.isOldCluster = errors.unhealthy
-  t.equal(await grant('a'), undefined, 'a member that is down stops no grant')
-})
-
-t.test('new kinds of entries are refused until enough members support them', async (t) => {
-  const ask = (feature: ReleaseFeature, answers: Record<string, boolean | undefined>) => {
-    const ids = Object.keys(answers).map((id) => ({ id: BigInt(id) }))
-    return new ReleaseSupport({
-      self: 1n as never,
-      membership: { members: () => [{ id: 1n }, ...ids] as never },
-      network: {
-        isEtcd: (id) => Number(id) > 8,
-        query: (id) => {
-          const knows = answers[String(id)]
-          if (knows === undefined) return Promise.reject(new Error('away'))
-          return Promise.resolve(make(quoratepeer.VersionResponse, { [feature]: knows }) as never)
-        },
-      },
-      requestTimeoutMs: 7000,
-    }).whyNot(feature)
-  }
-  for (const feature of ['hasAccounts', 'hasDowngrades', 'supported'] as const) {
-    t.equal(await ask(feature, {}), undefined)
-    t.equal(await ask(feature, { 2: true, 3: true }), undefined)
-    t.equal(await ask(feature, { 2: true, 3: false }), errors.notCapable)
-    t.equal(await ask(feature, { 2: undefined, 3: false }), errors.notCapable)
-    t.equal(await ask(feature, { 2: true, 3: undefined }), feature === 'hasAccounts' ? undefined : errors.unhealthy)
-    t.equal(await ask(feature, { 2: true, 3: undefined, 4: undefined }), errors.unhealthy)
-    t.equal(await ask(feature, { 2: true, 9: undefined }), undefined, 'etcd members are not asked')
-  }
-})
-
-t.test('the first user waits briefly for a silent member, and longer for a quorum of voters', async (t) => {
-  /** Returns the refusal and the longest wait, when a voter and a learner respond after these times. */
-  const ask = async (voterMs: number, learnerMs: number) => {
-    let waitedMs = 0
-    const refusal = await new ReleaseSupport({
-      self: 1n as never,
-      membership: { members: () => [{ id: 1n }, { id: 2n }, { id: 3n, isLearner: true }] as never },
-      network: {
-        isEtcd: () => false,
-        query: async (id, _method, _request, timeoutMs) => {
-          const delayMs = id === 2n ? voterMs : learnerMs
-          waitedMs = Math.max(waitedMs, Math.min(delayMs, timeoutMs))
-          if (delayMs > timeoutMs) throw new Error('silent')
-          return make(quoratepeer.VersionResponse, { hasAccounts: true }) as never
-        },
-      },
-      requestTimeoutMs: 7000,
-    }).whyNot('hasAccounts')
-    return [refusal, waitedMs]
-  }
-  t.same(await ask(0, Infinity), [undefined, 2000])
-  t.same(await ask(3000, 0), [undefined, 3000])
-  t.same(await ask(Infinity, 0), [errors.unhealthy, 7000])
 })

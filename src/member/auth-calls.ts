@@ -3,14 +3,7 @@
 
 import { createHash } from 'node:crypto'
 import { type ApplyOutcome, refusedOutcome } from '../core/apply/index.js'
-import {
-  type AuthStore,
-  FIRST_AUTH_REVISION,
-  PasswordRefused,
-  hasWiderPermission,
-  keepsWiderPermission,
-  reordersPermissions,
-} from '../core/auth/index.js'
+import { type AuthStore, PasswordRefused, hasWiderPermission, keepsWiderPermission } from '../core/auth/index.js'
 import {
   ANONYMOUS,
   type ServerCall,
@@ -24,7 +17,6 @@ import {
 } from '../env/index.js'
 import { errors, etcdserverpb } from '../proto/index.js'
 import type { MemberAuthApi, MemberApi } from './api.js'
-import type { Cluster } from './cluster/cluster.js'
 import { waiterFor } from './inflight/pending-proposals.js'
 import type { ReadBarrier } from './inflight/read-barrier.js'
 import type { LoginParts } from './member-parts.js'
@@ -38,8 +30,6 @@ export interface AuthHost {
   readonly requestTimeoutMs: number
   readonly member: Pick<MemberApi, 'propose'>
   readonly barrier: Pick<ReadBarrier, 'passed'>
-  /** Reports why the cluster cannot use authentication yet, and whether etcd members must accept the tokens. */
-  readonly cluster: Pick<Cluster, 'whyNot' | 'hasEtcd'>
 }
 
 /** An aborted signal, so that the first check of a token does not wait. */
@@ -155,10 +145,8 @@ export class AuthCalls implements MemberAuthApi {
         if (clock.monotonicMs() < deadlineMs) continue
         return errors.timeout
       }
-      // A simple token contains a log index. etcd members expect the index before the login's entry, whereas older
-      // quorate releases accept only that of the entry itself.
-      const index = this.#host.cluster.hasEtcd ? grant.index - 1 : grant.index
-      const token = await login.tokens.issue({ ...grant, index })
+      // A simple token contains a log index. etcd members accept only the index before the login's entry.
+      const token = await login.tokens.issue({ ...grant, index: grant.index - 1 })
       if (typeof token !== 'string') return token
       response.token = token
       return response
@@ -177,8 +165,6 @@ export class AuthCalls implements MemberAuthApi {
     caller: Caller,
     requester?: Requester,
   ): Promise<ApplyOutcome> {
-    const refusal = await this.#whyNot(request)
-    if (refusal !== undefined) return refusedOutcome(refusal)
     if (request.authRoleGrantPermission !== undefined)
       return this.#grant(request.authRoleGrantPermission, caller, requester)
     const { authUserAdd: added, authUserChangePassword: changed } = request
@@ -213,36 +199,17 @@ export class AuthCalls implements MemberAuthApi {
     caller: Caller,
     requester: Requester | undefined,
   ): Promise<ApplyOutcome> {
-    const { authStore, cluster } = this.#host
+    const { authStore } = this.#host
     for (let attempt = 0; attempt < GRANT_ATTEMPTS; attempt++) {
-      const mustRevoke = keepsWiderPermission(authStore, grant)
-      // Refuse a grant after which a member of an earlier release would order the role's permissions differently. A
-      // later grant could then replace a different permission on that member than on the others.
-      if (
-        reordersPermissions(authStore, grant, mustRevoke) &&
-        (await cluster.whyNot('supported')) === errors.notCapable
-      )
-        return refusedOutcome(errors.notCapable)
       // The result is not awaited: if the revocation fails, `hasWiderPermission` below finds the permission still
       // there.
-      if (mustRevoke) void this.#propose(revocationOf(grant), caller, requester)
+      if (keepsWiderPermission(authStore, grant)) void this.#propose(revocationOf(grant), caller, requester)
       const request = new etcdserverpb.InternalRaftRequest()
       request.authRoleGrantPermission = grant
       const outcome = await this.#propose(request, caller, requester)
       if (outcome.status !== undefined || !hasWiderPermission(authStore, grant)) return outcome
     }
     return refusedOutcome(errors.authRevisionOld)
-  }
-
-  /**
-   * Refuses the first change of users or roles if a member does not support authentication. Later changes need no such
-   * check, and neither do requests that only read.
-   */
-  async #whyNot(request: etcdserverpb.InternalRaftRequest): Promise<Status | undefined> {
-    const { authStore, cluster } = this.#host
-    const reads =
-      request.authStatus ?? request.authUserGet ?? request.authUserList ?? request.authRoleGet ?? request.authRoleList
-    return reads === undefined && authStore.revision <= FIRST_AUTH_REVISION ? cluster.whyNot('hasAccounts') : undefined
   }
 
   async #hash(password: string): Promise<string> {

@@ -44,7 +44,7 @@ import type { Cluster } from './cluster/cluster.js'
 import { memberMessage } from './cluster/member-changes.js'
 import { BriefWait } from './inflight/brief-wait.js'
 import { ResponseCompletion, responseMayNeedReads } from './inflight/response-completion.js'
-import { TxnRanges, hasInvertedRange } from './inflight/txn-ranges.js'
+import { TxnRanges } from './inflight/txn-ranges.js'
 import { Inspection } from './inspection.js'
 import { LeaseRequests } from './leases/lease-requests.js'
 import { Lifecycle } from './lifecycle.js'
@@ -105,7 +105,6 @@ export class Member implements MemberApi {
       requestTimeoutMs,
       member: this,
       barrier,
-      cluster,
     })
     this.leases = new LeaseRequests({
       permissions,
@@ -316,19 +315,13 @@ export class Member implements MemberApi {
 
   #submit(request: etcdserverpb.InternalRaftRequest, caller: Caller, waiter: ProposalWaiter): void {
     if (responseMayNeedReads(request)) waiter = new ResponseCompletion(this.#reads, waiter)
-    if (request.txn !== undefined && this.#needsCheck(request.txn))
+    if (request.txn !== undefined && this.#parts.membership.etcdMinorVersion < NEWEST_ETCD_MINOR)
       return this.#txnRanges.propose(request, caller, waiter)
     // Compactions and alarms need root, which `#authorize` has checked, so they are logged in the member's name.
     // Earlier releases check a named user again when they apply the entry. They would diverge from the other members if
     // the user had lost the permission meanwhile.
     const isAuthorized = request.compaction !== undefined || request.alarm !== undefined
     this.#loop.write.proposer.submit(request, isAuthorized ? MEMBER : caller, waiter)
-  }
-
-  /** Reports whether older members could apply this transaction differently because of its ranges (txn-ranges.ts). */
-  #needsCheck(txn: etcdserverpb.TxnRequest): boolean {
-    const { authStore, membership } = this.#parts
-    return membership.etcdMinorVersion < NEWEST_ETCD_MINOR || (authStore.enabled && hasInvertedRange(txn))
   }
 
   /**

@@ -69,7 +69,6 @@ function granting(others: { before?: (authStore: AuthStore) => void; after?: (au
     logger: silentLogger,
     requestTimeoutMs: 7000,
     barrier: { passed: async () => undefined },
-    cluster: { whyNot: async () => undefined, hasEtcd: false },
     member: {
       propose: ({ authRoleGrantPermission: grant, authRoleRevokePermission: revoke }, _caller, waiter) => {
         const apply = (): string => {

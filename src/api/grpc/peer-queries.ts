@@ -45,6 +45,7 @@ export function peerQueryService(member: MemberApi, backups: Pick<BackupListener
           response.server = member.cluster.reportedVersion
           response.supported = member.status().version
           response.cluster = member.clusterVersion ?? ''
+          // Only 0.11.0 reads these two.
           response.hasAccounts = true
           response.hasDowngrades = true
           call.respond(response)

@@ -199,24 +199,6 @@ const isAnyWider = (permissions: readonly authpb.Permission[], granted: authpb.P
 
 const isValid = ({ key, rangeEnd }: Ranged): boolean => key.length > 0 && !isInverted(toPermissionRange(key, rangeEnd))
 
-/**
- * Reports whether Go's sort would reorder permissions with the same key during this grant. Earlier releases keep them
- * in the order of their grants, so their members would end with another order. `isRevokedFirst` says that the range is
- * revoked before the grant.
- */
-export function reordersPermissions(
-  authStore: AuthStore,
-  { name, perm }: etcdserverpb.AuthRoleGrantPermissionRequest,
-  isRevokedFirst: boolean,
-): boolean {
-  const role = authStore.role(name)
-  if (role === undefined || perm === undefined) return false
-  const before = role.keyPermission.filter((permission) => !isRevokedFirst || !isSameRange(permission, perm))
-  const permissions = withPermission(before, perm)
-  const inOrder = [...before, perm].sort((a, b) => Buffer.compare(a.key, b.key))
-  return permissions.length === inOrder.length && permissions.some((permission, i) => permission !== inOrder[i])
-}
-
 /** Revokes the permission with exactly this range, not with a part of it. */
 export function revokePermission(authStore: AuthStore, request: etcdserverpb.AuthRoleRevokePermissionRequest): Refusal {
   const role = authStore.role(request.role)

@@ -43,7 +43,6 @@ import { MemberChanges } from './member-changes.js'
 import { AutoMemberChanges } from './auto-member-changes.js'
 import { AttributePublisher } from './publisher.js'
 import { PeerQueries } from './peer-queries.js'
-import { type ReleaseFeature, ReleaseSupport } from './release-support.js'
 import { RemovalShutdown } from './removal.js'
 import { MemberReplacements } from './replacements.js'
 import { PublishedVoters } from './published-voters.js'
@@ -113,7 +112,6 @@ export class Cluster implements MemberClusterApi {
   readonly servedVoters: PublishedVoters
   readonly etcdMembers: EtcdMembers
   readonly #held: HeldVersion
-  readonly #releases: ReleaseSupport
   readonly #parts: ClusterParts
   readonly #config: ConfigProposals
   readonly #changes: MemberChanges
@@ -131,8 +129,6 @@ export class Cluster implements MemberClusterApi {
     const [links, timeoutMs, electionMs] = [network, requestTimeoutMs, electionTicks * heartbeatMs]
     this.#parts = parts
     const config = (this.#config = new ConfigProposals({ clock, ids, timeoutMs, leadership, driver, causes }))
-    const isAlone = (): boolean => driver.node.isAlone
-    const releases = (this.#releases = new ReleaseSupport({ self, membership, network, requestTimeoutMs, isAlone }))
     const queries = (this.#queries = new PeerQueries({ self, network, logger, requestTimeoutMs }))
     const etcdMembers = (this.etcdMembers = new EtcdMembers({
       membership,
@@ -246,7 +242,6 @@ export class Cluster implements MemberClusterApi {
       logger,
       leadership,
       queries,
-      releases,
       barrier,
       proposer,
       version: this.version,
@@ -281,16 +276,6 @@ export class Cluster implements MemberClusterApi {
       proposer,
       membership,
     })
-  }
-
-  /** Returns the reason why a feature cannot be used yet; undefined if it can. */
-  whyNot(feature: ReleaseFeature): Promise<Status | undefined> {
-    return this.#releases.whyNot(feature)
-  }
-
-  /** Whether some members run etcd. */
-  get hasEtcd(): boolean {
-    return this.etcdMembers.any
   }
 
   get reportedVersion(): string {
@@ -366,7 +351,7 @@ export class Cluster implements MemberClusterApi {
     const isRemoval = change.type === raftpb.ConfChangeType.ConfChangeRemoveNode
     if (decision.kind !== 'accepted' || !isRemoval) return
     clusterFacts.noteRemoval(decision.member, parseRemovalCause(change))
-    // etcd and earlier releases remove a leader without transferring the leadership first. Tell Raft that the member is
+    // etcd removes a leader without transferring the leadership first. Tell Raft that the member is
     // gone, so that it does not wait an election timeout for heartbeats.
     if (decision.member !== self) return driver.reportGone(decision.member)
     this.#removal.onApplied()

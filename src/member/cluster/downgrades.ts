@@ -14,7 +14,6 @@ import type { ReadBarrier } from '../inflight/read-barrier.js'
 import { downgradeRequest } from '../requests.js'
 import type { ClusterVersion } from './cluster-version.js'
 import type { PeerQueries } from './peer-queries.js'
-import type { ReleaseSupport } from './release-support.js'
 import { isDowngrade, parseTargetVersion } from './version-rules.js'
 
 export interface DowngradeOptions {
@@ -29,7 +28,6 @@ export interface DowngradeOptions {
   readonly driver: Pick<RaftDriver, 'tenure'>
   readonly leadership: Pick<LeaderTracker, 'isLeader'>
   readonly queries: Pick<PeerQueries, 'serverVersionOf'>
-  readonly releases: Pick<ReleaseSupport, 'whyNot'>
   readonly barrier: Pick<ReadBarrier, 'passed'>
   readonly proposer: Pick<Proposer, 'submitAsync'>
   readonly version: Pick<ClusterVersion, 'isHeld' | 'raise'>
@@ -59,12 +57,9 @@ export class Downgrades implements DowngradeApi {
   }
 
   async enable(text: string, requester?: Requester): Promise<DowngradeOutcome> {
-    const { logger, releases } = this.#options
+    const { logger } = this.#options
     const target = parseTargetVersion(text)
-    const refusal =
-      target === undefined
-        ? errors.downgradeFormat
-        : ((await this.#whyNot(target)) ?? (await releases.whyNot('hasDowngrades')))
+    const refusal = target === undefined ? errors.downgradeFormat : await this.#whyNot(target)
     if (refusal === undefined) return this.#outcome(await this.#propose(target, requester))
     logger.warn('reject downgrade request', { error: refusal.message })
     return this.#outcome(refusal)

@@ -12,8 +12,7 @@ const requestOf = (id: bigint, slot: bigint, more: Partial<JoinRequest> = {}): J
   peerUrls: [urlOf(slot)],
   isRunning: false,
   replicaLearnersMax: 0,
-  token: '',
-  hasToken: false,
+  token: 'prod',
   ...more,
 })
 
@@ -170,7 +169,7 @@ t.test(
 
 t.test('a member with another token neither joins nor replaces a member', async (t) => {
   const { ask } = setup([record(1n), record(2n), record(3n)], { silent: [3n] })
-  t.equal(await ask(requestOf(7n, 3n, { hasToken: true, token: 'staging' })), 'another token')
-  t.equal(await ask(requestOf(3n, 3n)), 'ok', 'the old member is still there; an earlier release sends no token')
-  t.equal(await ask(requestOf(7n, 3n, { hasToken: true, token: 'prod' })), 'ok')
+  for (const token of ['staging', '']) t.equal(await ask(requestOf(7n, 3n, { token })), 'another token')
+  t.equal(await ask(requestOf(3n, 3n, { isRunning: true, token: '' })), 'ok', 'the old member is still there')
+  t.equal(await ask(requestOf(7n, 3n)), 'ok')
 })

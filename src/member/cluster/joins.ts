@@ -65,10 +65,10 @@ export class JoinRequestHandler {
     return { kind: 'ok', members: membership.members().map(memberMessage) }
   }
 
-  async #checkToken({ token, hasToken }: JoinRequest): Promise<Status | undefined> {
+  async #checkToken({ token }: JoinRequest): Promise<Status | undefined> {
     const { self, membership, clusterFacts } = this.#host
     const others = membership.members().flatMap(({ id, peerUrls }) => (id === self ? [] : [peerUrls]))
-    const why = hasToken ? await clusterFacts.whyNotToken(token, others) : undefined
+    const why = await clusterFacts.whyNotToken(token, others)
     return why === undefined ? undefined : failedPrecondition(why)
   }
 

@@ -7,9 +7,6 @@
 //   range of the newest state       stays; nothing but permissions can refuse it, and those are checked here
 //   range of a readable revision    is pinned now, left out, and put back into the response
 //   range of any other revision     its branch is logged empty; when that one is chosen, the client is refused
-//
-// Members also disagree about a limited user's permission for an inverted range, whose end is before its key: earlier
-// quorate releases allow more. Such transactions come here in clusters of every version.
 
 import {
   type AlarmSet,
@@ -20,37 +17,14 @@ import {
   rangeQuery,
   refusedOutcome,
 } from '../../core/apply/index.js'
-import {
-  type AuthStore,
-  type Permissions,
-  isKeyCheckPending,
-  isInverted,
-  toPermissionRange,
-} from '../../core/auth/index.js'
+import { type AuthStore, type Permissions, isKeyCheckPending } from '../../core/auth/index.js'
 import type { Caller, Status, TaskQueue } from '../../env/index.js'
 import type { Store } from '../../core/mvcc/index.js'
-import {
-  type AccessVisitor,
-  closeResponse,
-  quotaCostOf,
-  errors,
-  etcdserverpb,
-  requestKindOf,
-} from '../../proto/index.js'
+import { closeResponse, quotaCostOf, errors, etcdserverpb } from '../../proto/index.js'
 import type { ProposalWaiter, ReadWaiter } from '../api.js'
 import type { Reads } from '../reads.js'
 
 const { RangeResponse, ResponseOp, TxnRequest, TxnResponse } = etcdserverpb
-
-const NOT_INVERTED: AccessVisitor = {
-  range: (_, key, end) => end.length === 0 || !isInverted(toPermissionRange(key, end)),
-  lease: () => true,
-  leases: () => true,
-}
-
-/** Reports whether a range of `txn` ends before its key. */
-export const hasInvertedRange = (txn: etcdserverpb.TxnRequest): boolean =>
-  requestKindOf(txn).visitKeys?.(txn, NOT_INVERTED) === false
 
 export interface TxnRangesOptions {
   readonly store: Pick<Store, 'revision' | 'compactRevision'>

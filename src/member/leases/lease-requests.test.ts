@@ -474,19 +474,18 @@ t.test(
       const { host, leases } = setup()
       Object.assign(host, { isCurrent: false, isConfirmed: false })
       Object.assign(host.driver.node, { applied: 4, committed: 9 })
-      const ask = (lease: bigint, completes: boolean): unknown[] => {
+      const ask = (lease: bigint): unknown[] => {
         const found: unknown[] = []
-        leases.batchHere(messageOf(quoratepeer.LeaseBatchRequest, { ids: [id(lease)], renews, completes }), {
+        leases.batchHere(messageOf(quoratepeer.LeaseBatchRequest, { ids: [id(lease)], renews }), {
           onResult: ({ ttls, grantedTtls, behindAt }) => found.push(...ttls, ...grantedTtls, behindAt),
           onFailed: (status) => found.push(status),
         })
         return found
       }
-      const [known, unknown] = [ask(1n, true), ask(5n, true)]
+      const [known, unknown] = [ask(1n), ask(5n)]
       t.same([known, unknown], [[], []])
       for (const waiter of host.confirmations) waiter.onReady()
       t.same([...known, ...unknown], [10, 10, 5, -1, 0, 5])
-      t.same(ask(5n, false), renews ? [0, 0, 0] : [], 'a follower of 0.5.0 gets no such result')
     }
   },
 )

@@ -229,13 +229,13 @@ export class LeaseRequests implements LeaseApi {
   }
 
   batchHere(
-    { ids, renews, completes }: quoratepeer.LeaseBatchRequest,
+    { ids, renews }: quoratepeer.LeaseBatchRequest,
     waiter: ResultWaiter<quoratepeer.LeaseBatchResponse>,
   ): void {
     const { member, lessor, leaseClock, appliedWaits } = this.#host
     if (member.isClosing) return waiter.onFailed(errors.stopped)
     const { node } = this.#host.driver
-    const isBehind = completes && node.stable < node.committed
+    const isBehind = node.stable < node.committed
     const onDeposed = (): void => waiter.onFailed(errors.notPrimaryLessor)
     const onReady = (): void => {
       if (!lessor.primary) return onDeposed()

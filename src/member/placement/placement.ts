@@ -57,8 +57,6 @@ export class LeaderPlacement {
   readonly #rank: LeadershipRank
   readonly #report: PlacementReport
   #isOn = false
-  /** Whether all voters use ranks for the order in which they campaign. Release 0.4.0 uses only member IDs. */
-  #hasRanks = false
   /** The other voters. */
   #voters: readonly MemberId[] = []
   #ticks = 0
@@ -114,9 +112,9 @@ export class LeaderPlacement {
     return this.#fitness.isSlow
   }
 
-  /** Returns a voter's rank in the order of succession. All ranks are equal unless every voter supports them. */
+  /** Returns a voter's rank in the order of succession. All ranks are equal without fast failover. */
   rankOf(id: MemberId): LeadershipRank {
-    if (!this.#hasRanks) return EQUAL_RANK
+    if (!this.#isOn) return EQUAL_RANK
     return id === this.#parts.driver.node.id ? this.#rank : (this.#parts.network.rankOf?.(id) ?? EQUAL_RANK)
   }
 
@@ -184,7 +182,6 @@ export class LeaderPlacement {
     const takesPart = (id: MemberId): boolean => network.failsOverFast?.(id) === true
     this.#isOn = this.#options.failsOverFast && this.#voters.every(takesPart)
     node.failOverFast(this.#isOn)
-    this.#hasRanks = this.#isOn && this.#voters.every((id) => network.rankOf?.(id)?.electionMs !== 0)
     this.#fitness.tick(nowMs)
     if (++this.#ticks % (2 * this.#thresholds.down) === 0) this.#commits = [this.#commits[1], node.committed]
     if (this.#recentCommits.push(node.committed) > this.#thresholds.stall) this.#recentCommits.shift()
@@ -228,7 +225,7 @@ export class LeaderPlacement {
    */
   #isPreferred(id: MemberId, nowMs: number): boolean {
     const { driver, network } = this.#parts
-    if (!this.#hasRanks || driver.node.role !== 'leader' || driver.node.isChosen) return false
+    if (!this.#isOn || driver.node.role !== 'leader' || driver.node.isChosen) return false
     const linkedMs = network.activeSinceMs(id) ?? Infinity
     return this.rankOf(id).priority > this.#rank.priority && this.#preference.isDue(id, linkedMs, nowMs)
   }

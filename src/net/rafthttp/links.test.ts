@@ -109,7 +109,7 @@ t.test('a member that changes its protocol in place is followed, in both directi
   t.equal(network.activeSinceMs(id), since, 'and stays')
 })
 
-t.test('quorate members keep their own protocol, also with releases that do not know etcd’s', async (t) => {
+t.test('quorate members keep their own protocol, also with one that answers etcd’s with a plain 404', async (t) => {
   const clock = new HandClock({ turns: 'process' })
   const members = [
     await startSwitched(1, { clock }),

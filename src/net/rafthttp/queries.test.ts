@@ -74,7 +74,7 @@ t.test('queries as etcd does, and reads its recorded responses', async (t) => {
 
   canned = { body: '{"etcdserver":"3.5.30","etcdcluster":"not_decided"}' }
   const version = await ask([url], methods.version, quoratepeer.VersionRequest)
-  matches(t, version, { server: '3.5.30', cluster: '', hasAccounts: true, hasDowngrades: true })
+  matches(t, version, { server: '3.5.30', cluster: '' })
 
   canned = { body: '[{"id":10276657743932975437,"peerURLs":["http://a:1"],"name":"m1","clientURLs":["http://a:2"]}]\n' }
   const fields = { id: memberId(10276657743932975437n), token: 'abc.7' }

@@ -155,7 +155,6 @@ const TRANSLATIONS: ReadonlyMap<string, Translation> = new Map([
       response.server = server
       // etcd reports `not_decided` until the cluster has a version.
       response.cluster = typeof cluster === 'string' && /^\d/.test(cluster) ? cluster : ''
-      response.hasAccounts = response.hasDowngrades = true
       return response
     },
   })),

@@ -82,13 +82,8 @@ t.test('continues when another member has added root first', async (t) => {
   t.same(await run({}, { fails: [undefined, TOO_LATE] }), ALL)
 })
 
-t.test('serves while a member runs a release without authentication, and creates root once that is gone', async (t) => {
-  const fails = [undefined, new CallFailed(errors.notCapable)]
-  t.same(await run({}, { fails }), ['AuthStatus', 'UserAdd', 'serves', ...ALL])
-})
-
-t.test('does not serve while a member is away, or the cluster version is unknown', async (t) => {
-  t.same(await run({}, { fails: [undefined, new CallFailed(errors.unhealthy)] }), ['AuthStatus', 'UserAdd', ...ALL])
+t.test('does not serve after a failed step, or while the cluster version is unknown', async (t) => {
+  t.same(await run({}, { fails: [undefined, new CallFailed(errors.timeout)] }), ['AuthStatus', 'UserAdd', ...ALL])
   t.same(await run({}, { fails: [new CallFailed(errors.notCapable)] }), ['AuthStatus', ...ALL])
 })
 

@@ -127,7 +127,7 @@ for (const version of ['3.5', '3.7']) {
       for (const member of [one, two]) member.launch({ state: 'new', kind: 'reference', version })
       await Promise.all([one, two].map((member) => member.ready()))
       three.launch()
-      await waitForLog(three, /"waiting".*the leader may be of etcd or an older release/)
+      await waitForLog(three, /"waiting".*the leader may run etcd/)
       await three.kill()
       three.launch({ state: 'new' })
       await three.ready()

@@ -1,4 +1,4 @@
-// Read replicas as processes, through real etcdctl: beside members of this build, of the last release and of etcd.
+// Read replicas as processes, through real etcdctl: beside members of this build and of etcd.
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { containing, matches } from '#support/match.js'
@@ -10,11 +10,9 @@ import { missingReference } from '../../support/reference-etcd.js'
 import { missing, repositoryRoot } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
-import { buildRelease, cannotBuild } from '../upgrade/build-release.js'
 
 t.setTimeout(0)
 
-const RELEASE = 'aa2450f'
 const PATIENT = { timeoutMs: 60_000 }
 const TIMEOUTS = ['--dial-timeout=25s', '--command-timeout=25s']
 const LAGS = 'etcdserver: read replica lags too far behind'
@@ -154,20 +152,16 @@ t.test('life cycle of a read replica that joins automatically', { skip }, async 
   })
 })
 
-for (const [name, reason] of [
-  ['etcd 3.7', missingReference('3.7')],
-  [RELEASE, cannotBuild(RELEASE)],
-] as const) {
-  t.test(`serves under a leader of ${name}`, { skip: skip || reason }, async (t) => {
-    const workbench = new Workbench(t)
-    const program =
-      name === RELEASE
-        ? ({ kind: 'quorate', mainPaths: [buildRelease(RELEASE, workbench.directory())] } as const)
-        : ({ kind: 'reference', version: '3.7' } as const)
-    const cluster = await workbench.startCluster({ ...program, size: 1, flags: ['--bcrypt-cost=4'] })
-    const voter = cluster.members[0]!
-    const replica = await cluster.add(voter, [voter], true)
-    await replica.start({ kind: 'quorate', extra: ['--quorate-learner-reads'] })
-    await readsAndLogins(t, workbench, voter, replica)
+t.test('serves under a leader of etcd 3.7', { skip: skip || missingReference('3.7') }, async (t) => {
+  const workbench = new Workbench(t)
+  const cluster = await workbench.startCluster({
+    kind: 'reference',
+    version: '3.7',
+    size: 1,
+    flags: ['--bcrypt-cost=4'],
   })
-}
+  const voter = cluster.members[0]!
+  const replica = await cluster.add(voter, [voter], true)
+  await replica.start({ kind: 'quorate', extra: ['--quorate-learner-reads'] })
+  await readsAndLogins(t, workbench, voter, replica)
+})

@@ -74,12 +74,13 @@ t.test('the leader ends a downgrade once all members run the target version', as
   for (const { member } of nodes) t.equal(member.status().downgradeTarget, undefined)
 })
 
-t.test('a downgrade is refused while a member does not answer, or without a quorum', async (t) => {
+t.test('a downgrade needs only a quorum', async (t) => {
   const { cluster, ask } = await booted('a', 'b', 'c')
   const { leader, followers } = cluster
   cluster.kill(followers[0]!)
-  t.equal(await ask(leader!, (d) => d.enable('3.6')), errors.unhealthy)
   t.equal(await ask(leader!, (d) => d.validate('3.6')), '3.7')
+  t.equal(await ask(leader!, (d) => d.enable('3.6')), '3.7')
+  t.equal(leader!.member.status().downgradeTarget, '3.6.0')
   cluster.kill(followers[1]!)
   for (const call of [(d) => d.validate('3.6'), (d) => d.cancel()] as ((
     d: DowngradeApi,
@@ -99,7 +100,6 @@ t.test('downgrades are refused before a cluster version is decided', async (t) =
     driver: { tenure: () => ({ canceled: false }) },
     leadership: { isLeader: true },
     queries: { serverVersionOf: async () => undefined },
-    releases: { whyNot: async () => undefined },
     version: { isHeld: false, raise: async () => undefined },
     barrier: { passed: async () => undefined },
     proposer: { submitAsync: () => Promise.reject(new Error('nothing to propose')) },

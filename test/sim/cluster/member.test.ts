@@ -294,36 +294,6 @@ t.test(
   },
 )
 
-t.test('a limited user needs permission for an inverted range before its transaction is logged', async (t) => {
-  const { clock, member, log, state, open, stop } = await setup()
-  await open()
-  const hashedPassword = Buffer.from('hash').toString('base64')
-  const { authStore } = state
-  for (const name of ['root', 'bob'])
-    addUser(authStore, Object.assign(new etcdserverpb.AuthUserAddRequest(), { name, hashedPassword }), () => NOTHING)
-  grantRole(authStore, Object.assign(new etcdserverpb.AuthUserGrantRoleRequest(), { user: 'root', role: 'root' }))
-  t.equal(enableAuth(authStore), undefined)
-  const entries = log.entries.length
-  const propose = (end: string): Told => {
-    const request = new etcdserverpb.InternalRaftRequest()
-    request.txn = new etcdserverpb.TxnRequest()
-    const op = new etcdserverpb.RequestOp()
-    op.requestDeleteRange = new etcdserverpb.DeleteRangeRequest()
-    op.requestDeleteRange.key = Buffer.from('b')
-    op.requestDeleteRange.rangeEnd = Buffer.from(end)
-    request.txn.success = [op]
-    const told = new Told()
-    member.propose(request, { kind: 'user', name: 'bob', authRevision: authStore.revision }, told)
-    return told
-  }
-  t.equal(propose('a').last, errors.permissionDenied.message)
-  const [all, later] = [propose('\0'), propose('c')]
-  await clock.settle()
-  t.same([all.last, later.last], [errors.permissionDenied.message, errors.permissionDenied.message])
-  t.equal(log.entries.length, entries + 2, 'all members authorize other ranges alike')
-  await stop()
-})
-
 t.test('NOSPACE: a check before the proposal raises the alarm once', async (t) => {
   const { clock, member, log, state, open, stop } = await setup({ flags: ['--quota-backend-bytes=30000'] })
   await open()

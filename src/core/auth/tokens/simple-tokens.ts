@@ -1,8 +1,8 @@
 // etcd's simple tokens: 16 random letters, a dot, and a log index. Every member knows them, because each login goes
 // through the log. They live only in memory, and expire some time after their last use on this member.
 //
-// A token issued by quorate has the index of the login's entry, and one issued by etcd the index before it. Both forms
-// are accepted.
+// A token has the index before the login's entry, as in etcd. 0.11.0 issues the index of the entry itself, so both
+// forms are accepted.
 
 import { TextMap } from '../../../base/index.js'
 import { type Clock, type Random, WaitingCallMemory } from '../../../env/index.js'
@@ -138,7 +138,7 @@ export class SimpleTokens implements AuthTokenProvider {
   }
 
   /**
-   * Looks up a token issued by an etcd member, whose index is one below ours. The entry is then stored under that
+   * Looks up a token whose index is one below that of its login. The entry is then stored under that
    * token, so that the next check finds it directly.
    */
   #rename(token: string, index: number): Entry | undefined {
@@ -152,7 +152,7 @@ export class SimpleTokens implements AuthTokenProvider {
   }
 
   /**
-   * Waits until the token's login is applied here, and checks again. The login is at `index`, or for etcd at the next.
+   * Waits until the token's login is applied here, and checks again. The login is at `index` or at the next.
    */
   async #checkLater(token: string, index: number, gaveUp: AbortSignal | undefined): Promise<TokenIdentity | undefined> {
     for (const place of [index, index + 1]) {

@@ -130,11 +130,11 @@ t.test('takes a new id when the old one was removed', async (t) => {
   }
 })
 
-t.test('waits while a member of an older release leads, and names it', async (t) => {
+t.test('waits while an etcd member leads, and names it', async (t) => {
   const old = refusedWith(Code.unimplemented)
   const { join, waits } = setup({ 1: [errors.notLeader], 2: [old, old, 'ok'] })
   await join()
-  t.same(waits, ['the leader may be of etcd or an older release, which add nobody by themselves: 2', undefined])
+  t.same(waits, ['the leader may run etcd, which adds nobody by itself: 2', undefined])
 })
 
 t.test('finds members that came later', async (t) => {

@@ -138,7 +138,7 @@ async function requestJoin(
   request.peerUrls = [...peerUrls]
   request.replicaLearnersMax = isVoter ? 0 : flags['max-learners']
   const followers: MemberId[] = []
-  const tooOld: MemberId[] = []
+  const etcdIds: MemberId[] = []
   /**
    * Asks one peer. Rejects if it is unreachable or not the leader, so that `Promise.any` yields the leader's response.
    */
@@ -153,7 +153,7 @@ async function requestJoin(
     } catch (error) {
       // If `newId` has been removed, peers refuse the query itself instead of returning a status.
       if (isRemovalReport(error)) return { kind: 'removed' }
-      if (error instanceof PeerUnavailable && error.code === Code.unimplemented) tooOld.push(peer.id)
+      if (error instanceof PeerUnavailable && error.code === Code.unimplemented) etcdIds.push(peer.id)
       throw error
     }
     followers.push(peer.id)
@@ -165,11 +165,11 @@ async function requestJoin(
     const failures: readonly unknown[] = error instanceof AggregateError ? error.errors : [error]
     for (const failure of failures) if (!(failure instanceof PeerUnavailable)) throw failure
   }
-  if (tooOld.length > 0) {
-    const ids = tooOld.map(hexId).sort().join(' and ')
+  if (etcdIds.length > 0) {
+    const ids = etcdIds.map(hexId).sort().join(' and ')
     return {
       kind: 'refused',
-      why: `the leader may be of etcd or an older release, which add nobody by themselves: ${ids}`,
+      why: `the leader may run etcd, which adds nobody by itself: ${ids}`,
     }
   }
   if (followers.length > 0) return { kind: 'refused', why: 'the cluster has no leader' }

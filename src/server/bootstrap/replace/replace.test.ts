@@ -46,7 +46,7 @@ const ask = (responses: Record<string, Answer[]>): Promise<void> => {
   return replaceMember(RECORD, { clock: clockOf() as Clock, ask: askPeer }, 5000)
 }
 
-const tooOld = new PeerUnavailable('unknown method', {
+const ofEtcd = new PeerUnavailable('unknown method', {
   cause: Object.assign(new Error(), { code: Code.unimplemented }),
 })
 const denied = (message: string): PeerUnavailable =>
@@ -55,11 +55,15 @@ const silent = new PeerUnavailable('no answer in time')
 
 t.test('asks all members until the leader has responded', async (t) => {
   await t.resolves(ask({ 1: [errors.notLeader], 2: [silent, errors.unhealthy, undefined] }))
-  await t.resolves(ask({ 1: [tooOld], 2: [undefined] }), 'in the middle of an upgrade')
+  await t.resolves(ask({ 1: [ofEtcd], 2: [undefined] }), 'in the middle of an upgrade')
 })
 
 t.test('gives up with the reason', async (t) => {
-  await rejects(t, ask({ 1: [tooOld], 2: [tooOld] }), new NotReplaced('the other members are of an older release'))
+  await rejects(
+    t,
+    ask({ 1: [ofEtcd], 2: [ofEtcd] }),
+    new NotReplaced('the other members run etcd, which replaces nobody by itself'),
+  )
   await rejects(
     t,
     ask({ 1: [errors.notLeader], 2: [silent] }),
@@ -94,7 +98,7 @@ t.test('a member asks whether it was removed until a member responds in time', a
   }
   t.equal(await ask([new Error('i/o timeout'), undefined], [silent, silent, undefined, removed]), true)
   t.equal(await ask([undefined], [silent, undefined]), false)
-  t.equal(await ask([undefined], [tooOld]), false)
+  t.equal(await ask([undefined], [ofEtcd]), false)
   t.equal(await ask([refused, undefined], [removed]), false, 'nobody is there')
   t.equal(await ask([undefined], [silent]), false, 'it starts after a while')
   t.equal(await ask([undefined], [denied('Received HTTP status code 403')]), false, 'a proxy refuses')

@@ -269,7 +269,7 @@ export async function replaceMember(
   request.peerUrls = [...record.peerUrls]
   const as = { memberId: record.newId, clusterId: record.clusterId }
   const deadlineMs = clock.monotonicMs() + REPLACE_LIMIT_MS
-  const tooOld = new Set<MemberId>()
+  const etcdIds = new Set<MemberId>()
   let why = 'the others have no leader that could do it'
   for (;;) {
     for (const peer of record.others) {
@@ -283,10 +283,11 @@ export async function replaceMember(
         if (outcome === errors.memberNotFound || outcome === errors.peerUrlsExist) throw new NotReplaced(why)
       } catch (error) {
         if (!(error instanceof PeerUnavailable)) throw error
-        if (error.code === Code.unimplemented) tooOld.add(peer.id)
+        if (error.code === Code.unimplemented) etcdIds.add(peer.id)
       }
     }
-    if (tooOld.size === record.others.length) throw new NotReplaced('the other members are of an older release')
+    if (etcdIds.size === record.others.length)
+      throw new NotReplaced('the other members run etcd, which replaces nobody by itself')
     if (clock.monotonicMs() >= deadlineMs) throw new NotReplaced(why)
     await sleep(clock, PAUSE_MS, signal)
   }

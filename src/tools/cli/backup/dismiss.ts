@@ -50,7 +50,7 @@ export const dismiss: Subcommand = {
 /** @throws Error with the reason, unless `backup` shows the archive as dismissed */
 function checkDismissed(id: string, backup: BackupState | undefined): void {
   if (backup === undefined)
-    throw new Error('no state of the backup at /quorate/journal; name a member of quorate 0.10.0 or later')
+    throw new Error('no state of the backup at /quorate/journal; name a member of quorate, not etcd or a proxy')
   const archive = backup.archives.find((one) => one.id === id)
   if (archive === undefined) throw new Error(`the member knows no archive ${id}`)
   if (isDismissed(archive)) return
@@ -58,6 +58,6 @@ function checkDismissed(id: string, backup: BackupState | undefined): void {
   throw new Error(
     ageMs <= ARCHIVER_ALIVE_MS
       ? `the archiver of ${id} has reported ${durationText(ageMs)} ago; stop it, and try again after a minute`
-      : 'the member ignores the request: it needs a user with the role root, and quorate 0.10.0 or later',
+      : 'the member ignores the request: it needs a user with the role root',
   )
 }

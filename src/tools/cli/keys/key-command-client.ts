@@ -49,7 +49,7 @@ export function intFlagInRange(flags: FlagValues, name: string, least: number, m
 /** The member does not have the Inspect service. */
 export class InspectUnsupported extends CommandFailed {
   constructor() {
-    super('this needs a member of quorate 0.2.0 or later, not etcd, an older release or a proxy')
+    super('this needs a member of quorate, not etcd or a proxy')
   }
 }
 
