@@ -10,6 +10,9 @@ t.test('finds the intended name, or none', async (t) => {
     ['listenClientURL', 'listenClientUrls'],
     ['maxWal', 'maxWals'],
     ['nane', 'name'],
+    ['nmae', 'name'],
+    ['dtaaDir', 'dataDir'],
+    ['note', undefined],
     ['port', undefined],
     ['', undefined],
   ]

@@ -1,3 +1,5 @@
+import leven from 'leven'
+
 /**
  * Finds the probably intended name, in spite of wrong case, dashes and a few letters. Undefined when no name is near.
  */
@@ -16,21 +18,12 @@ export const nearestName = (given: string, names: Iterable<string>): string | un
 
 const lettersOf = (name: string): string => name.toLowerCase().replaceAll(/[^a-z0-9]/g, '')
 
-/** Edit distance: letters to add, remove and replace, and neighbours to swap. */
+const sorted = (letters: string): string => [...letters].sort().join('')
+
+/** Edit distance. `leven` counts a swap of neighbours as two edits, which would put "gte" too far from "get". */
 const distanceOf = (a: string, b: string): number => {
-  let twoAbove: number[] = []
-  let above = Array.from({ length: b.length + 1 }, (_, i) => i)
-  for (let i = 1; i <= a.length; i++) {
-    const row = [i]
-    for (let j = 1; j <= b.length; j++) {
-      const replaced = above[j - 1]! + (a[i - 1] === b[j - 1] ? 0 : 1)
-      const swapped = j > 1 && a[i - 1] === b[j - 2] && a[i - 2] === b[j - 1] ? twoAbove[j - 2]! + 1 : Infinity
-      row.push(Math.min(replaced, swapped, above[j]! + 1, row[j - 1]! + 1))
-    }
-    twoAbove = above
-    above = row
-  }
-  return above[b.length]!
+  const edits = leven(a, b)
+  return edits > 1 && a.length === b.length && sorted(a) === sorted(b) ? edits - 1 : edits
 }
 
 /** Error for an unknown option, which suggests the nearest of `names`. */
