@@ -1,34 +1,11 @@
-// A page in headless Chromium, controlled over its DevTools protocol through two pipes: no port, no package.
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import type { Readable, Writable } from 'node:stream'
-import { findTool, missing } from './repository.js'
+// A page in headless Chromium.
+import { type Browser as Chromium, type CDPSession, type Page, launch } from 'puppeteer-core'
+import { missing, mustFindTool } from './repository.js'
 import { waitFor } from './wait.js'
 
-const PROGRAM = findTool('chromium')
 export const missingBrowser = missing('chromium')
 
-const FLAGS = [
-  ...['--headless', '--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking'],
-  ...['--disable-component-update', '--disable-sync', '--remote-debugging-pipe'],
-  ...(process.getuid?.() === 0 ? ['--no-sandbox'] : []),
-]
-
-type Fields = Readonly<Record<string, unknown>>
-interface Message {
-  readonly id?: number
-  readonly method?: string
-  readonly params?: Fields
-  readonly result?: Fields
-  readonly error?: { readonly message: string }
-}
-interface Waiter {
-  readonly resolve: (result: Fields) => void
-  readonly reject: (error: Error) => void
-}
+const FLAGS = ['--disable-gpu', '--disable-quic', '--disable-component-update']
 
 export interface Screen {
   readonly width: number
@@ -37,65 +14,65 @@ export interface Screen {
 }
 
 export class Browser {
-  readonly #directory = mkdtempSync(join(tmpdir(), 'quorate-browser-'))
-  readonly #process: ChildProcess
-  readonly #waiters = new Map<number, Waiter>()
+  readonly #chromium: Chromium
+  readonly #page: Page
+  readonly #devTools: CDPSession
   /** Errors and policy violations in the page's console. */
   readonly complaints: string[] = []
-  #session = ''
-  #partial = ''
-  #lastId = 0
 
-  private constructor() {
-    const args = [...FLAGS, `--user-data-dir=${this.#directory}`, 'about:blank']
-    this.#process = spawn(PROGRAM ?? '', args, { stdio: ['ignore', 'ignore', 'ignore', 'pipe', 'pipe'] })
-    const answers = this.#process.stdio[4] as Readable
-    answers.setEncoding('utf8').on('data', (text: string) => this.#read(text))
-    this.#process.once('exit', () => this.#fail(new Error('the browser has ended')))
+  private constructor(chromium: Chromium, page: Page, devTools: CDPSession) {
+    this.#chromium = chromium
+    this.#page = page
+    this.#devTools = devTools
+    page.on('pageerror', (error) => this.complaints.push(String(error)))
+    page.on('console', (message) => this.complaints.push(message.text()))
   }
 
   static async start(): Promise<Browser> {
-    const browser = new Browser()
-    const { targetId } = await browser.#send('Target.createTarget', { url: 'about:blank' })
-    const { sessionId } = await browser.#send('Target.attachToTarget', { targetId, flatten: true })
-    browser.#session = String(sessionId)
-    for (const domain of ['Page', 'Runtime', 'Log']) await browser.#send(`${domain}.enable`)
-    return browser
+    const chromium = await launch({
+      executablePath: mustFindTool('chromium'),
+      args: process.getuid?.() === 0 ? [...FLAGS, '--no-sandbox'] : FLAGS,
+      // Chromium ends when its pipe closes. Puppeteer's handlers of these signals would keep the test alive.
+      pipe: true,
+      handleSIGTERM: false,
+      handleSIGHUP: false,
+      defaultViewport: null,
+      // Only the test's own limit applies, since a busy machine takes long.
+      timeout: 0,
+    })
+    const page = await chromium.newPage()
+    page.setDefaultTimeout(0)
+    return new Browser(chromium, page, await page.createCDPSession())
   }
 
   /** Accepts the certificates of tests, which no known CA has signed. */
   async acceptAnyCertificate(): Promise<void> {
-    await this.#send('Security.setIgnoreCertificateErrors', { ignore: true })
+    await this.#devTools.send('Security.setIgnoreCertificateErrors', { ignore: true })
   }
 
   /** Runs a script in each page that is opened from now on. */
   async beforeScripts(source: string): Promise<void> {
-    await this.#send('Page.addScriptToEvaluateOnNewDocument', { source })
+    await this.#page.evaluateOnNewDocument(source)
   }
 
   async open(url: string): Promise<void> {
-    await this.#send('Page.navigate', { url })
+    await this.#page.goto(url)
   }
 
-  /** Resolves when the old page is gone. */
   async reload(): Promise<void> {
-    await this.read('window.isOld = true')
-    await this.#send('Page.reload')
-    await waitFor('the new page', async () => (await this.read('window.isOld').catch(() => true)) !== true)
+    await this.#page.reload()
   }
 
   async show({ width, height, scheme = 'light' }: Screen): Promise<void> {
+    // `setViewport` would reload the page when it changes between a desktop and a phone.
     const mobile = width < 600
-    await this.#send('Emulation.setDeviceMetricsOverride', { width, height, deviceScaleFactor: 1, mobile })
-    await this.#send('Emulation.setEmulatedMedia', { features: [{ name: 'prefers-color-scheme', value: scheme }] })
+    await this.#devTools.send('Emulation.setDeviceMetricsOverride', { width, height, deviceScaleFactor: 1, mobile })
+    await this.#page.emulateMediaFeatures([{ name: 'prefers-color-scheme', value: scheme }])
   }
 
   /** Evaluates an expression in the page; promises are awaited. */
-  async read(expression: string): Promise<unknown> {
-    const options = { expression, returnByValue: true, awaitPromise: true }
-    const { result, exceptionDetails } = await this.#send('Runtime.evaluate', options)
-    if (exceptionDetails !== undefined) throw new Error(`${expression}: ${JSON.stringify(exceptionDetails)}`)
-    return (result as { readonly value?: unknown }).value
+  read(expression: string): Promise<unknown> {
+    return this.#page.evaluate(expression)
   }
 
   /** Returns all visible text of the page. */
@@ -111,57 +88,20 @@ export class Browser {
   }
 
   /** Returns a screenshot of the whole page as PNG. */
-  async picture(): Promise<Buffer> {
-    const { data } = await this.#send('Page.captureScreenshot', { captureBeyondViewport: true })
-    return Buffer.from(String(data), 'base64')
+  picture(): Promise<Uint8Array> {
+    return this.#page.screenshot({ fullPage: true })
   }
 
   /** Types text on the keyboard. */
-  async type(text: string): Promise<void> {
-    await this.#send('Input.insertText', { text })
+  type(text: string): Promise<void> {
+    return this.#page.keyboard.sendCharacter(text)
   }
 
-  async press(key: 'Tab' | 'Enter'): Promise<void> {
-    const code = { key, code: key, windowsVirtualKeyCode: key === 'Tab' ? 9 : 13 }
-    await this.#send('Input.dispatchKeyEvent', { type: 'keyDown', ...code, ...(key === 'Enter' && { text: '\r' }) })
-    await this.#send('Input.dispatchKeyEvent', { type: 'keyUp', ...code })
+  press(key: 'Tab' | 'Enter'): Promise<void> {
+    return this.#page.keyboard.press(key)
   }
 
-  async close(): Promise<void> {
-    if (this.#process.exitCode === null && this.#process.signalCode === null) {
-      const exited = once(this.#process, 'exit')
-      await this.#send('Browser.close').catch(() => this.#process.kill('SIGKILL'))
-      await exited
-    }
-    rmSync(this.#directory, { recursive: true, force: true, maxRetries: 5 })
-  }
-
-  #send(method: string, params: Fields = {}): Promise<Fields> {
-    const id = ++this.#lastId
-    const isOfPage = this.#session !== '' && !method.startsWith('Browser.')
-    const session = isOfPage ? { sessionId: this.#session } : {}
-    const requests = this.#process.stdio[3] as Writable
-    requests.write(`${JSON.stringify({ id, method, params, ...session })}\0`)
-    return new Promise((resolve, reject) => this.#waiters.set(id, { resolve, reject }))
-  }
-
-  #read(text: string): void {
-    const messages = (this.#partial + text).split('\0')
-    this.#partial = messages.pop() ?? ''
-    for (const message of messages) this.#take(JSON.parse(message) as Message)
-  }
-
-  #take({ id = 0, method, params, result, error }: Message): void {
-    const waiter = this.#waiters.get(id)
-    this.#waiters.delete(id)
-    if (error !== undefined) waiter?.reject(new Error(error.message))
-    else waiter?.resolve(result ?? {})
-    if (method === 'Runtime.exceptionThrown' || method === 'Log.entryAdded')
-      this.complaints.push(JSON.stringify(params))
-  }
-
-  #fail(error: Error): void {
-    for (const { reject } of this.#waiters.values()) reject(error)
-    this.#waiters.clear()
+  close(): Promise<void> {
+    return this.#chromium.close()
   }
 }
