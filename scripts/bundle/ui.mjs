@@ -2,6 +2,7 @@
 import { readFileSync, readdirSync } from 'node:fs'
 import { basename, join, posix } from 'node:path'
 import { build } from 'esbuild'
+import Slugger from 'github-slugger'
 import { Marked } from 'marked'
 
 /** Returns the files by their path below bundle/. */
@@ -81,7 +82,7 @@ function manual(directory) {
 
 /** Renderer for the page at `path`. Headings get GitHub's anchors. A link to a file that is not served becomes text. */
 function renderer(path, paths) {
-  const ids = []
+  const slugger = new Slugger()
   return {
     link({ href, tokens }) {
       if (/^(#|[a-z]+:)/.test(href)) return false
@@ -92,10 +93,7 @@ function renderer(path, paths) {
       return page === undefined ? text : `<a href="${pageName(page)}${anchor}">${text}</a>`
     },
     heading({ tokens, depth, text }) {
-      const id = text.toLowerCase().replace(/\]\(.*?\)|[^\w -]/g, '').replaceAll(' ', '-')
-      const repeats = ids.filter((earlier) => earlier === id).length
-      ids.push(id)
-      return `<h${depth} id="${repeats === 0 ? id : `${id}-${repeats}`}">${this.parser.parseInline(tokens)}</h${depth}>\n`
+      return `<h${depth} id="${slugger.slug(text)}">${this.parser.parseInline(tokens)}</h${depth}>\n`
     },
   }
 }
