@@ -1,4 +1,5 @@
-// Counts the tests in the TAP output of one file.
+// Counts the tests in the TAP output of one file. The package `tap-parser` ignores a `not ok` after the plan, which is
+// where the runner reports a file that crashes or hangs after its last test.
 
 const POINT = /^((?: {4})*)(not )?ok\b(?: \d+)?(?: - )?(.*)$/
 /** TODO tests count as skipped. */

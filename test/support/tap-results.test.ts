@@ -40,6 +40,10 @@ const cases: Record<string, [output: string, expected: Results]> = {
     { passed: 0, failed: 1, skipped: [{ name: 'a > x', reason: 'why' }] },
   ],
   'a failed test with a skip directive has failed': ['not ok 1 - a # SKIP why', { passed: 0, failed: 1, skipped: [] }],
+  'a failure after the plan counts': [
+    'TAP version 14\nok 1 - a\n1..1\n\nnot ok - file.js: exit code 1\n',
+    { passed: 1, failed: 1, skipped: [] },
+  ],
   'other output is not counted': ['okay\n# ok 1\nTAP version 14\n1..0', { passed: 0, failed: 0, skipped: [] }],
 }
 

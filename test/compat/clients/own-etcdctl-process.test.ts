@@ -166,6 +166,20 @@ await t.test('a terminal', { skip: ON_LINUX.skip || missing('script') }, async (
     `$E user add $ID </dev/tty >out & await silent; kill $!; wait $!; echoing`,
     { hasTerminal: true },
   )
+  await compare(
+    t,
+    'a prompt leaves pasted lines to the next reader, and Ctrl-C to the script',
+    /^User ID created\nleft\nnext\nstopped\n$/,
+    String.raw`cat >asking <<'END'
+      trap 'echo stopped >>report; exit' INT
+      $E user add $ID >first; tail -1 first >>report
+      read -r line; echo "$line" >>report; echo next >>report
+      $E user add $ID-2 >second; echo 'goes on' >>report
+END
+    { await grep -qs Password first; printf 'pw\rpw\rleft\r'
+      await grep -qs Password second; printf '\003'; await grep -q 'stopped\|goes on' report
+    } | SHELL=/bin/bash script -qec 'bash asking' /dev/null >/dev/null`,
+  )
 })
 
 await t.test('signals', ON_X64, async (t) => {

@@ -57,7 +57,8 @@ export class StdinReader {
     }
     try {
       if (!isatty(STDIN)) return await ask(() => readBlocking(1))()
-      // Turn the echo off before the prompt appears, so that no typed character is shown.
+      // Turn the echo off before the prompt appears, so that no typed character is shown. The terminal goes on editing
+      // lines. With `node:readline`, a pasted second line would be lost, and Ctrl-C would not stop the calling script.
       const showEcho = hideEcho(STDIN)
       if (showEcho !== undefined)
         return await restoring(
