@@ -31,6 +31,8 @@ t.test('parses the formats of logs, tools and mails', (t) => {
     'Sat Jan 31 12:00:00\u202fPM EST 2026',
     'Sat 31 Jan 2026 05:00:00 PM UTC',
     'Sat 31 Jan 17:00:00 GMT 2026',
+    'Sun, 01 Feb 2026 02:00:00 +0900',
+    'So 1. Feb 02:00:00 JST 2026',
     'Sa 31. Jan 18:00:00 CET 2026',
     'Sat Jan 31 20:00:00 +03 2026',
     'Sat Jan 31 18:00:00 2026 +0100',
@@ -62,6 +64,7 @@ t.test('refuses ambiguous moments', (t) => {
     '',
     'yesterday',
     '2026-01-31',
+    '17:00Z',
     '2026-01-31T17:00:00',
     '2026-01-31 17:00:00 MET DST',
     '2026-01-31 17:00:00 UTC +0100',
@@ -92,6 +95,8 @@ t.test('names an ambiguity, and forms that work', async (t) => {
     ['01/02/2026 17:00 UTC', /the day or the month may come first/, 2],
     ['Sat Jan 31 17:00:00 2026', /has no zone/, 1],
     ['2026-01-31 05:00:00 PM', /has no zone/, 1],
+    ['Fri, 31 Jan 2026 17:00:00 +0100', /wrong weekday, since that date is a Saturday/, 1],
+    ['sunday 2026-01-31 17:00:00 UTC', /wrong weekday/, 1],
     ['2026-01-31 17:00 XYZ', /unknown zone XYZ/, 1],
   ] as const) {
     const time = parsePointInTime(text)

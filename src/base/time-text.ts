@@ -6,10 +6,13 @@
 //   Sat Jan 31 18:00:00 CET 2026   Sat 31 Jan 2026 06:00:00 PM EST                `date`
 //   31.01.2026 18:00 CET   01/31/2026 18:00 EST                                   where only one order fits
 //   1769882400   @1769882400.5   1769882400000                                    seconds, ms, us or ns since 1970
+//
+// The package `luxon` is no substitute: it cannot read the output of `date`, and silently takes BST for Bangladesh's
+// zone, CST for Chicago's, and a time without a date for today's.
 
 import { type ParseResult, parseFailure, parseSuccess } from './parsed.js'
 
-const DAY_NAME = '(?:[a-z]{2,9}\\.?,? )?'
+const DAY_NAME = '(?:(?<weekday>[a-z]{2,9})\\.?,? )?'
 const YEAR = '(?<year>\\d{4})'
 const DAY_AND_MONTH = ['(?<day>\\d\\d?)\\.? (?<name>[a-z]{3,9})', '(?<name>[a-z]{3,9}) (?<day>\\d\\d?)']
 const TIME =
@@ -26,6 +29,7 @@ const FORMS = [
   ]),
 ].map((form) => new RegExp(`^${DAY_NAME}${form}(?: \\([^()]*\\))?$`, 'i'))
 const MONTHS = 'january february march april may june july august september october november december'.split(' ')
+const WEEKDAYS = 'Sunday Monday Tuesday Wednesday Thursday Friday Saturday'.split(' ')
 const MINUTE_MS = 60_000
 
 /** Zone abbreviations that `date` prints, by UTC offset. Some, such as CST, have several offsets. */
@@ -82,7 +86,7 @@ const sinceEpochMs = (number: string, isSeconds: boolean): ParseResult<number> =
 type Fields = Readonly<Record<string, string | undefined>>
 
 const momentOf = (fields: Fields): ParseResult<number> => {
-  const [clocks, { zone }] = [wallClocksOf(fields), fields]
+  const [clocks, { zone, weekday = '' }] = [wallClocksOf(fields), fields]
   if (clocks[0] === undefined) return NO_TIME
   const written = (ms: number, offset: string): string => new Date(ms).toISOString().replace(/(\.000)?Z/, offset)
   const example = written(clocks[0], '+01:00')
@@ -93,6 +97,11 @@ const momentOf = (fields: Fields): ParseResult<number> => {
   if (clocks.length > 1)
     return parseFailure(`is ambiguous, since the day or the month may come first: write ${readings}`)
   if (offsets.length > 1) return parseFailure(`is ambiguous, since ${zone} has several offsets: write ${readings}`)
+  // A date that was edited by hand can contradict its weekday, and either may be the slip. Other languages' names pass.
+  const named = WEEKDAYS.filter((name) => name.toLowerCase().startsWith(weekday.toLowerCase()))
+  const actual = WEEKDAYS[new Date(clocks[0]).getUTCDay()]!
+  if (named.length > 0 && !named.includes(actual))
+    return parseFailure(`has the wrong weekday, since that date is a ${actual}: correct the date, or write ${readings}`)
   const [hours = 0, minutes = 0] = offsets[0].slice(1).split(':').map(Number)
   if (hours > 14 || minutes > 59) return NO_TIME
   return parseSuccess(clocks[0] - (offsets[0].startsWith('-') ? -1 : 1) * (hours * 60 + minutes) * MINUTE_MS)
