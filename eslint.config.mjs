@@ -53,6 +53,7 @@ const generators = [
 ].map((selector) => ({ selector, message: 'Use seededRandom, runSeed or seedsToRun of test/support/unit/base.ts.' }))
 const shellFiles = [
   'src/telemetry/audit/{file-sink,socket-sink,read-files,log-files}.ts',
+  'src/client/grpc/proxy.ts',
   'src/files/**',
   'src/host/**',
   'src/storage/!(encryption)/**',

@@ -1,6 +1,9 @@
+import { once } from 'node:events'
+import { type AddressInfo, connect, createServer } from 'node:net'
+import { text as textOf } from 'node:stream/consumers'
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
-import { proxyFor } from './proxy.js'
+import { openTunnel, proxyFor } from './proxy.js'
 
 const PROXY = 'http://proxy.test:3128'
 
@@ -93,5 +96,39 @@ t.test('accepts any text', async (t) => {
     const excluded = proxyFor('https://a.test', { ...env, NO_PROXY: `${env.NO_PROXY},a.test` })
     if (excluded !== undefined) t.fail(JSON.stringify(env))
     proxyFor(`https://${text()}`, env)
+  }
+})
+
+t.test('a tunnel starts after the headers of a 200, and any other response is named', async (t) => {
+  const refused = 'the proxy proxy.test:3128 opens no way to db.test:1: '
+  for (const [response, outcome] of [
+    ['HTTP/1.1 200 Connection established\r\n\r\nearly', /^early$/],
+    ['HTTP/1.0 200\r\nContent-Length: 2\r\nConnection: close\r\n\r\nearly', /^early$/],
+    ['HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nearly', /^early$/],
+    ['HTTP/1.1 403 Forbidden\r\nContent-Length: 2\r\n\r\nno', RegExp(`^${refused}HTTP/1.1 403 Forbidden$`)],
+    ['', RegExp(`^${refused}it closed the connection$`)],
+    ['SSH-2.0-OpenSSH\r\n', RegExp(`^${refused}Parse Error`)],
+    [`HTTP/1.1 200 OK\r\nX: ${'x'.repeat(70_000)}\r\n\r\n`, RegExp(`^${refused}.*overflow`)],
+  ] as const) {
+    let asked = ''
+    const proxy = createServer((socket) =>
+      socket.on('error', String).once('data', (bytes) => {
+        asked = String(bytes)
+        socket.end(response)
+      }),
+    )
+    await once(proxy.listen(0, '127.0.0.1'), 'listening')
+    const socket = connect((proxy.address() as AddressInfo).port, '127.0.0.1')
+    const opened = openTunnel(socket, new URL('http://u:p%40@proxy.test:3128'), 'db.test:1')
+    t.match(
+      await opened.then(
+        () => textOf(socket),
+        ({ message }: Error) => message,
+      ),
+      outcome,
+    )
+    t.equal(asked, 'CONNECT db.test:1 HTTP/1.1\r\nHost: db.test:1\r\nProxy-Authorization: Basic dTpwQA==\r\n\r\n')
+    socket.destroy()
+    await once(proxy.close(), 'close')
   }
 })

@@ -1,8 +1,9 @@
 // HTTP proxies: choosing one from the environment, and opening a tunnel through it. The rules are Go's
 // (golang.org/x/net/http/httpproxy), so that the same variables mean the same to etcdctl and to us.
 
+import { request } from 'node:http'
 import type { Socket } from 'node:net'
-import { type ClientEndpoint, ipBytes, WORDINGS } from '../../base/index.js'
+import { type ClientEndpoint, WORDINGS, errorCode, ipBytes } from '../../base/index.js'
 
 /** Returns the proxy for the server at `url`; undefined if it is dialed directly. */
 export const proxyFor = (url: string, env: NodeJS.ProcessEnv = process.env): URL | undefined => {
@@ -24,40 +25,33 @@ export const proxyOf = ({ target, fileName }: ClientEndpoint): URL | undefined =
 
 /** grpc-go's timeout of a connection. */
 const CONNECT_MS = 20_000
-/** Maximum size of a proxy's response headers; beyond it the connection fails. */
-const HEAD_BYTES_MAX = 65_536
 
 /** Asks the proxy on `socket` for a tunnel to `target` (HTTP CONNECT). After a failure the caller closes the socket. */
 export const openTunnel = (socket: Socket, { host, username, password }: URL, target: string): Promise<void> =>
   new Promise((resolve, reject) => {
-    let head = Buffer.alloc(0)
-    const end = (problem?: string): void => {
-      socket.off('data', onData).off('error', onError).off('close', onClose).off('timeout', onTimeout).setTimeout(0)
-      if (problem === undefined) resolve()
-      else reject(new Error(`the proxy ${host} opens no way to ${target}: ${problem}`))
-    }
-    const onData = (bytes: Buffer): void => {
-      head = Buffer.concat([head, bytes])
-      const length = head.indexOf('\r\n\r\n') + 4
-      if (length < 4) return head.length > HEAD_BYTES_MAX ? end('its response headers are too long') : undefined
-      const [line = ''] = head.toString('latin1', 0, length).split('\r\n')
-      if (!/^HTTP\/1\.\d 200\b/.test(line)) return end(line)
-      socket.pause()
-      // Bytes after the headers are already the server's: without TLS, it may send before the client does.
-      if (head.length > length) socket.unshift(head.subarray(length))
-      end()
-    }
-    const onError = (error: Error): void => end(error.message)
-    const onClose = (): void => end(WORDINGS.proxyClosed)
-    const onTimeout = (): void => end(WORDINGS.noAnswer)
-    socket.on('data', onData).once('error', onError).once('close', onClose).once('timeout', onTimeout)
-    socket.setTimeout(CONNECT_MS)
+    const fail = (problem: string): void => reject(new Error(`the proxy ${host} opens no way to ${target}: ${problem}`))
+    const onTimeout = (): void => fail(WORDINGS.noAnswer)
+    socket.setTimeout(CONNECT_MS, onTimeout)
     const user = `${username}:${password}`.replace(/%([\da-f]{2})/gi, (_, hex: string) =>
       String.fromCharCode(parseInt(hex, 16)),
     )
-    const basic = Buffer.from(user, 'latin1').toString('base64')
-    const credentials = user === ':' ? '' : `Proxy-Authorization: Basic ${basic}\r\n`
-    socket.write(`CONNECT ${target} HTTP/1.1\r\nHost: ${target}\r\n${credentials}\r\n`)
+    const connect = request({
+      method: 'CONNECT',
+      path: target,
+      headers: { Host: target },
+      createConnection: () => socket,
+    })
+    if (user !== ':')
+      connect.setHeader('Proxy-Authorization', `Basic ${Buffer.from(user, 'latin1').toString('base64')}`)
+    // Node.js would send `Connection: close`, which asks for the opposite of a tunnel.
+    connect.removeHeader('Connection')
+    connect.on('error', (error) => fail(errorCode(error) === 'ECONNRESET' ? WORDINGS.proxyClosed : error.message))
+    connect.end().on('connect', ({ httpVersion, statusCode, statusMessage }, _socket, head) => {
+      if (statusCode !== 200) return fail(`HTTP/${httpVersion} ${statusCode} ${statusMessage}`)
+      // Bytes after the headers are already the server's: without TLS, it may send before the client does.
+      socket.setTimeout(0, onTimeout).pause().unshift(head)
+      resolve()
+    })
   })
 
 interface ProxiedServer {
