@@ -15,7 +15,7 @@ import { open, readdir, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { basename, dirname, extname, join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { createGzip } from 'node:zlib'
-import { asError } from '../base/index.js'
+import { SerialQueue, asError } from '../base/index.js'
 import { copyAccess, copyAccessSync } from './file-access.js'
 
 export interface RotationOptions {
@@ -118,8 +118,8 @@ export class RotatedFiles {
   readonly #path: string
   readonly #options: RotationOptions
   readonly #nowMs: () => number
-  /** Chains the clean-ups that follow the opening and each rotation, so that only one runs at a time. */
-  #tidying: Promise<void> = Promise.resolve()
+  /** The clean-ups that follow the opening and each rotation. */
+  readonly #tidying = new SerialQueue()
 
   constructor(path: string, options: RotationOptions, nowMs: () => number) {
     this.#path = path
@@ -128,14 +128,14 @@ export class RotatedFiles {
   }
 
   /** Resolves when the background work is done. */
-  idle(): Promise<void> {
-    return this.#tidying
+  idle(): Promise<unknown> {
+    return this.#tidying.idle()
   }
 
   /** Deletes and compresses files in the background. */
   tidy(): void {
     // An error here (a full disk, a manually deleted file) must not affect the server; the next rotation tries again.
-    this.#tidying = this.#tidying.then(() => this.#tidy()).catch(() => undefined)
+    void this.#tidying.run(() => this.#tidy())
   }
 
   /** Returns an unused path to which the current log file can be renamed. */

@@ -1,6 +1,6 @@
 // Does the I/O for the witness's rules (core/raft/witness.ts): reads and swaps the record, and stores the ticket.
 
-import { type MemberId, errorText, hexId } from '../../base/index.js'
+import { type MemberId, SerialQueue, errorText, hexId } from '../../base/index.js'
 import type { Ticket, WitnessRequest, WitnessResponse } from '../../core/raft/index.js'
 import type { LogStorage, Random, WitnessStore } from '../../env/index.js'
 import { honoursConditions, readRecord, swapRecord } from './record.js'
@@ -22,8 +22,8 @@ export class WitnessRequests {
   #running = new AbortController()
   /** Whether the store honours conditions; undefined until it has been tried. A store that does not is left alone. */
   #isFit: boolean | undefined
-  /** The last change of the ticket. They run in order, or a slow save could bring back an erased ticket. */
-  #ticketChange: Promise<unknown> = Promise.resolve()
+  /** Changes of the ticket run in order, or a slow save could bring back an erased ticket. */
+  readonly #ticketChanges = new SerialQueue()
 
   constructor(parts: WitnessRequestsParts) {
     this.#parts = parts
@@ -52,7 +52,7 @@ export class WitnessRequests {
 
   async #save(ticket: Ticket): Promise<WitnessResponse> {
     const { self, log, tickets } = this.#parts
-    await this.#change(async () => {
+    await this.#ticketChanges.run(async () => {
       await log.append(undefined, [], true)
       await tickets?.save(encodeTicket(self, ticket))
     })
@@ -60,18 +60,11 @@ export class WitnessRequests {
   }
 
   eraseTicket(): Promise<void> {
-    return this.#change(async () => this.#parts.tickets?.erase())
-  }
-
-  #change(change: () => Promise<void>): Promise<void> {
-    const changed = this.#ticketChange.then(change)
-    // The caller reports a failure. The next change runs all the same.
-    this.#ticketChange = changed.catch(() => undefined)
-    return changed
+    return this.#ticketChanges.run(async () => this.#parts.tickets?.erase())
   }
 
   async close(): Promise<void> {
     this.#running.abort(new Error('the member stops'))
-    await this.#ticketChange
+    await this.#ticketChanges.idle()
   }
 }
