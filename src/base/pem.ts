@@ -1,7 +1,7 @@
 // Parses PEM (RFC 7468), accepting and skipping the same blocks as Go's encoding/pem. OpenSSL has different rules, so
 // it is never given the original file, only blocks that `encodePem` has encoded again.
 
-import { decodeTextFile } from './file-text.js'
+import { ZERO_BYTES, decodeTextFile } from './file-text.js'
 
 export interface PemBlock {
   readonly type: string
@@ -23,6 +23,8 @@ export interface Pem {
 const SKIPPED_MAX = 20
 const BEGIN = '-----BEGIN '
 const END = '-----END '
+/** BEGIN as it reads in UTF-16 without a byte order mark, which PowerShell's `>>` appends to a file. */
+const WIDE_BEGIN = 'B\0E\0G\0I\0N\0 '
 const MISPLACED = 'is damaged, indented or not alone on its line'
 export const PEM_COMMENTED_OUT = 'it is commented out'
 
@@ -54,6 +56,7 @@ export function decodePem(text: string, splitsJoined = false): Pem {
     open = undefined
   }
   const take = (row: string, line: number): void => {
+    if (row.includes(WIDE_BEGIN)) skip(line, `it ${ZERO_BYTES}`)
     if (row.startsWith(END)) {
       if (open === undefined) skip(line, 'END has no BEGIN')
       close(row)

@@ -2,14 +2,14 @@
 
 import { join } from 'node:path'
 import { externalDataInterceptor, getHomeDir } from '@smithy/core/config'
-import { decodeTextFile } from '../base/index.js'
+import { ZERO_BYTES, decodeTextFile } from '../base/index.js'
 import { readOperatorFile } from '../files/index.js'
 
 const FILES = { AWS_CONFIG_FILE: 'config', AWS_SHARED_CREDENTIALS_FILE: 'credentials' }
 
 /**
  * Reads the files as they are now. One that cannot be opened counts as empty, as in every AWS tool.
- * @throws Error for a file that is too large
+ * @throws Error for a file that is too large, or no text
  */
 export async function loadProfileFiles(): Promise<void> {
   for (const [variable, name] of Object.entries(FILES)) {
@@ -19,6 +19,8 @@ export async function loadProfileFiles(): Promise<void> {
       if (error.code === 'EFBIG') throw error
       return ''
     })
+    // The SDK would find no profile in it, and go on to other credentials.
+    if (text.includes('\0')) throw new Error(`${path} ${ZERO_BYTES}`)
     externalDataInterceptor.interceptFile(path, text)
   }
 }

@@ -83,7 +83,7 @@ t.test('accepts any line breaks and encodings, and applies a file as a whole', a
   }
   t.equal(
     errorOf({ file: Buffer.from('# Gerät\nname: Gerät\n', 'latin1') }),
-    'error converting YAML to JSON: yaml: invalid trailing UTF-8 octet (line 1, byte 6 of the file)',
+    'error converting YAML to JSON: yaml: the file is not valid UTF-8 in line 1; save it as UTF-8',
   )
 })
 

@@ -1,7 +1,7 @@
 // The operator's key file: a line `ID: KEY` for each key, with quotes or without. Errors never quote a line, since it
 // may hold a key.
 
-import { equalBytes, errorText, decodeTextFile } from '../../base/index.js'
+import { decodeStrictly, equalBytes, errorText, linesOf } from '../../base/index.js'
 import { type Clock, type FileSystem, KeyRefused, type Logger, type Metrics } from '../../env/index.js'
 import type { SecretKey } from './cipher.js'
 
@@ -34,10 +34,10 @@ export async function readKeyFile(fs: FileSystem, path: string): Promise<readonl
 
 /** @throws KeyRefused */
 export function parseKeyFile(bytes: Uint8Array): readonly SecretKey[] {
-  const content = decodeTextFile(bytes)
-  if (content.includes('\0')) throw new KeyRefused('binary; it must be text with lines "ID: KEY"')
+  const content = decodeStrictly(bytes)
+  if (!content.ok) throw new KeyRefused(`it ${content.error}`)
   const keys: SecretKey[] = []
-  for (const [i, text] of content.split('\n').entries()) {
+  for (const [i, text] of linesOf(content.value).entries()) {
     const line = text.split('#')[0]!.trim()
     if (line === '' || MARKER.test(line)) continue
     const refusal = (why: string): Error => new KeyRefused(`line ${i + 1}: ${why}`)

@@ -10,7 +10,14 @@
 import { type KeyObject, X509Certificate, createPrivateKey } from 'node:crypto'
 import { existsSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { decodeTextFile, firstPrivateKeyBlock, pemFailureHint, encodePem, readPem } from '../../../base/index.js'
+import {
+  ZERO_BYTES,
+  decodeTextFile,
+  encodePem,
+  firstPrivateKeyBlock,
+  pemFailureHint,
+  readPem,
+} from '../../../base/index.js'
 import { readOperatorFileSync } from '../../../files/index.js'
 import { canIssue } from '../../../net/index.js'
 import { type FlagValues, textFlag } from '../common/flags.js'
@@ -105,8 +112,11 @@ export function mustReadPkiDirectory(path: string): PkiDirectory {
 }
 
 /** Returns undefined for a missing file. */
-export const readText = (path: string): string | undefined =>
-  existsSync(path) ? decodeTextFile(readOperatorFileSync(path)) : undefined
+export function readText(path: string): string | undefined {
+  const text = existsSync(path) ? decodeTextFile(readOperatorFileSync(path)) : undefined
+  if (text?.includes('\0')) throw new CommandFailed(`${path} ${ZERO_BYTES}`)
+  return text
+}
 
 export const isSignedByCa = (pair: CertKeyPair, ca: CertKeyPair): boolean => hasIssued(ca.certificate, pair.certificate)
 
