@@ -31,6 +31,10 @@ export const compareBytes = (a: Uint8Array, b: Uint8Array): number => Buffer.com
 
 export const equalBytes = (a: Uint8Array, b: Uint8Array): boolean => a.length === b.length && Buffer.compare(a, b) === 0
 
+/** Returns the same memory as a Buffer; nothing is copied. */
+export const bufferOf = (bytes: Uint8Array): Buffer =>
+  bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+
 /** Copies bytes into memory of their own: long-lived data must not keep its socket chunk or file block alive. */
 export const copyBytes = (bytes: Uint8Array): Uint8Array => {
   const copy = new Uint8Array(bytes.length)

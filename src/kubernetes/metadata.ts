@@ -1,10 +1,10 @@
 // Reads the metadata of a stored object. Its protobuf field numbers are the same for every kind, so no schema is
 // needed.
 
-import { keyOf } from '../base/index.js'
+import { bufferOf, keyOf } from '../base/index.js'
 import { MalformedMessage } from '../proto/index.js'
 import { decompressed } from './compression.js'
-import { WireMessage, bufferOf, readEnvelope } from './wire.js'
+import { WireMessage, readEnvelope } from './wire.js'
 
 /** Metadata of a Kubernetes object. Missing strings are empty. All strings come from users, and are untrusted. */
 export interface ObjectMetadata {

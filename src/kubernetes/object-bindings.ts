@@ -1,11 +1,11 @@
 // Reads what ties an object to others besides its owner references: volumes, addresses and node ports.
 
-import type { Key } from '../base/index.js'
+import { type Key, bufferOf } from '../base/index.js'
 import { MalformedMessage } from '../proto/index.js'
 import { decompressed } from './compression.js'
 import { arrayOrEmpty, objectOrEmpty, stringOrEmpty } from './metadata.js'
 import { ResourceDirectory, objectKey } from './storage-keys.js'
-import { WireMessage, bufferOf, readEnvelope } from './wire.js'
+import { WireMessage, readEnvelope } from './wire.js'
 
 export interface ObjectBindings {
   /** Key of the volume to which a PersistentVolumeClaim is bound. */

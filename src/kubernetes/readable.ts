@@ -1,7 +1,7 @@
 // Formats stored values for display. This file and its imports are loaded on demand, not when a server starts.
 
 import { isUtf8 } from 'node:buffer'
-import { keyOf, printableValue } from '../base/index.js'
+import { bufferOf, keyOf, printableValue } from '../base/index.js'
 import { MalformedMessage } from '../proto/index.js'
 import { decompressed } from './compression.js'
 import { hasKubernetesMagic, isKubernetesValue, isSecretKey, whyUnreadable } from './formats.js'
@@ -11,7 +11,7 @@ import { decodeProtobuf } from './protobuf.js'
 import { isSecret, secretPlaceholder, maskedSecret } from './secrets.js'
 import { convertToServedForm } from './served.js'
 import { DecodeBudget, type Mapping, TooComplex } from './decoded-value.js'
-import { bufferOf, isEncrypted, isProtobuf, readEnvelope } from './wire.js'
+import { isEncrypted, isProtobuf, readEnvelope } from './wire.js'
 import { yamlOf, yamlOfText } from './yaml.js'
 
 export { diffLines } from './diff.js'

@@ -3,7 +3,7 @@
 //   1  typeMeta   1 apiVersion, 2 kind
 //   2  raw        the object, whose field 1 is its ObjectMeta
 
-import { EMPTY_BYTES } from '../base/index.js'
+import { EMPTY_BYTES, bufferOf } from '../base/index.js'
 import { MalformedMessage, Reader } from '../proto/index.js'
 
 /** One occurrence of a field: a number, or borrowed bytes. */
@@ -14,8 +14,6 @@ const ENCRYPTED = Buffer.from('k8s:enc:')
 const FIXED_BYTES: Readonly<Record<number, number>> = { 1: 8, 5: 4 }
 /** Maximum number of fields of one message. The largest objects, such as an Endpoints, have a few thousand. */
 const FIELDS_MAX = 100_000
-
-export const bufferOf = (bytes: Uint8Array): Buffer => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
 
 export const startsWith = (value: Uint8Array, start: Uint8Array): boolean => start.every((byte, i) => value[i] === byte)
 

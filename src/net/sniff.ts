@@ -1,5 +1,7 @@
 // Recognises a client's protocol by its first bytes, since etcd serves all of them on one port.
 
+import { bufferOf } from '../base/index.js'
+
 /**
  * `more`: the bytes so far fit several protocols, or only the beginning of one. `unknown`: no supported protocol starts
  * like this.
@@ -38,7 +40,7 @@ function lineProtocol(bytes: Uint8Array): Protocol {
     const byte = bytes[i]!
     if (byte >= BLANK && byte !== DELETE) continue
     if (byte === LINE_FEED) {
-      const line = Buffer.from(bytes.buffer, bytes.byteOffset, i).toString('latin1')
+      const line = bufferOf(bytes).toString('latin1', 0, i)
       return /^[^ ]+ [^ ]+ HTTP\/1\.\d\r?$/.test(line) ? 'http1' : 'unknown'
     }
     if (byte !== CARRIAGE_RETURN || (i + 1 < limit && bytes[i + 1] !== LINE_FEED)) return 'unknown'

@@ -5,6 +5,7 @@
 // contain unpaired surrogates, so the conversion is unambiguous.
 
 import { isUtf8 } from 'node:buffer'
+import { bufferOf } from '../base/index.js'
 
 const STRAY_BYTES = 0xdc00
 const UNPAIRED = /[\udc80-\udcff]/u
@@ -13,7 +14,7 @@ const PARTS = /[\udc80-\udcff]|[^\udc80-\udcff]+/gu
 const CHARACTER_SIZES = [1, 2, 3, 4]
 
 export function decodeLosslessText(bytes: Uint8Array): string {
-  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+  const buffer = bufferOf(bytes)
   if (isUtf8(buffer)) return buffer.toString()
   const isCharacter = (pos: number, size: number): boolean =>
     pos + size <= buffer.length && isUtf8(buffer.subarray(pos, pos + size))

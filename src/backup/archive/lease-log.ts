@@ -7,7 +7,7 @@
 //
 // All little-endian. `leases` replaces the known leases, `leaseChanges` updates them.
 
-import { leaseId, type LeaseId } from '../../base/index.js'
+import { type LeaseId, bufferOf, leaseId } from '../../base/index.js'
 
 export type LeaseTtls = ReadonlyMap<LeaseId, number>
 
@@ -39,7 +39,7 @@ export const encodeLeases = (previousMs: number, ttls: LeaseTtls): Uint8Array =>
 /** Returns undefined for an invalid payload. */
 export const decodeLeases = (payload: Uint8Array, timeMs: number, isWhole: boolean): LeaseListing | undefined => {
   if (payload.length % ENTRY_BYTES !== HEAD_BYTES) return undefined
-  const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.length)
+  const bytes = bufferOf(payload)
   const ttls = new Map<LeaseId, number>()
   for (let at = HEAD_BYTES; at < bytes.length; at += ENTRY_BYTES) {
     const ttl = Number(bytes.readBigInt64LE(at + 8))

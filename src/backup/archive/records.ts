@@ -12,6 +12,7 @@
 // the next intact one.
 
 import { crc32c } from '@node-rs/crc32'
+import { bufferOf } from '../../base/index.js'
 import type { ByteSource } from '../../storage/index.js'
 
 export const RecordKind = {
@@ -126,7 +127,7 @@ export async function* readRecords(
     at = 0
     const length = Math.min(Math.max(blockBytes, wanted), fileEnd - start)
     const read = await source.read(start, length)
-    block = Buffer.from(read.buffer, read.byteOffset, read.length)
+    block = bufferOf(read)
     // The file is shorter than it was at the start: it has been truncated since.
     if (block.length < length) fileEnd = start + block.length
     if (block.length < HEAD_BYTES) break

@@ -11,7 +11,7 @@ import {
   connectivityState,
   status,
 } from '@grpc/grpc-js'
-import type { ClientEndpoint } from '../../base/index.js'
+import { type ClientEndpoint, bufferOf } from '../../base/index.js'
 import { type Clock, Code, type Codec } from '../../env/index.js'
 import type { TypedMethod } from '../link/link.js'
 import { type ClientTls, withConnectHook, credentialsOf } from './credentials.js'
@@ -432,10 +432,7 @@ const metadataOf = ({ headers = {} }: ChannelCallOptions, token: string): Metada
 export const createCallFailure = (code: number, details: string, metadata = new Metadata()): CallFailure =>
   Object.assign(new Error(`${code} ${status[code]}: ${details}`), { code, details, metadata })
 
-const encode = <T>(codec: Codec<T>, message: T): Buffer => {
-  const bytes = codec.encode(message)
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-}
+const encode = <T>(codec: Codec<T>, message: T): Buffer => bufferOf(codec.encode(message))
 
 /** Decodes with byte fields as plain `Uint8Array`s, not `Buffer`s, so that results equal an in-process server's. */
 const decode = <T>(codec: Codec<T>, bytes: Buffer): T =>

@@ -1,7 +1,7 @@
 // Converts between the client's types and those of etcd.
 
 import { isUtf8 } from 'node:buffer'
-import { EMPTY_BYTES, type LeaseId, prefixEndBytes } from '../../base/index.js'
+import { EMPTY_BYTES, type LeaseId, bufferOf, prefixEndBytes } from '../../base/index.js'
 import { mvccpb } from '../../proto/index.js'
 import type { Data, KeyValue, KeyValues, Keys } from '../api.js'
 
@@ -15,8 +15,7 @@ export const bytesOf = (data: Data): Uint8Array => {
   throw new TypeError('keys and values are strings or Uint8Arrays')
 }
 
-export const utf8Text = (bytes: Uint8Array): string =>
-  Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8')
+export const utf8Text = (bytes: Uint8Array): string => bufferOf(bytes).toString('utf8')
 
 /** Returns text if the bytes are valid UTF-8, otherwise the bytes. */
 export const textOrBytes = (bytes: Uint8Array): Data => (isUtf8(bytes) ? utf8Text(bytes) : bytes)

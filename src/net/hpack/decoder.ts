@@ -7,6 +7,7 @@
 //   0001xxxx  literal, never added        6.2.3
 // x begins an integer (5.1) which runs on while its bytes have the high bit; index 0 in a literal: a name follows.
 
+import { bufferOf } from '../../base/index.js'
 import { CompressionError } from './compression-error.js'
 import { DynamicTable } from './dynamic-table.js'
 import { HeaderField } from './field.js'
@@ -127,11 +128,8 @@ const EMPTY = new Uint8Array(0)
 
 /** Most literals are short: building them here costs less than a call into native code. */
 function latin1(bytes: Uint8Array, start: number, end: number): string {
-  if (end - start > 12) return asBuffer(bytes).toString('latin1', start, end)
+  if (end - start > 12) return bufferOf(bytes).toString('latin1', start, end)
   let text = ''
   for (let i = start; i < end; i++) text += String.fromCharCode(bytes[i]!)
   return text
 }
-
-const asBuffer = (bytes: Uint8Array): Buffer =>
-  Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)

@@ -3,6 +3,7 @@
 
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
+import { bufferOf } from '../../base/index.js'
 import type { quoratepeer } from '../../proto/index.js'
 import { PEER_LIMITS } from './limits.js'
 
@@ -52,7 +53,7 @@ export class Tunnel extends Duplex {
    */
   onData(data: Uint8Array): void {
     if (data.length === 0 || this.destroyed) return
-    this.push(Buffer.from(data.buffer, data.byteOffset, data.length))
+    this.push(bufferOf(data))
     if (this.readableLength > PEER_LIMITS.tunnelUnreadBytes) this.destroy(new Error('sent more than its windows'))
   }
 

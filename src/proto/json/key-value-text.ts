@@ -1,6 +1,6 @@
 // Converts encoded KeyValues straight to JSON, without decoding each into an object: a response may hold thousands.
 
-import { EMPTY_BYTES, NO_LEASE } from '../../base/index.js'
+import { EMPTY_BYTES, NO_LEASE, bufferOf } from '../../base/index.js'
 import { KeyValueView } from '../key-value.js'
 
 /** Reused by all calls, and emptied after each, so that it keeps no response in memory. */
@@ -11,7 +11,7 @@ const pair = new KeyValueView()
  * @throws MalformedMessage
  */
 export function keyValueText(bytes: Uint8Array): string {
-  const content = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+  const content = bufferOf(bytes)
   const { keyStart, keyEnd, createRevision, modRevision, version, valueStart, valueEnd, lease } = pair.load(bytes)
   pair.load(EMPTY_BYTES)
   let out = ''

@@ -1,6 +1,7 @@
 // Loads and dumps keys and values as an object of strings, binary ones included.
 
 import { isUtf8 } from 'node:buffer'
+import { bufferOf } from '../../base/index.js'
 import type { EtcdClient } from '../../client/index.js'
 import type { Fixture } from './api.js'
 
@@ -22,7 +23,7 @@ export const dump = async (client: EtcdClient, prefix = ''): Promise<Record<stri
 }
 
 const toFixtureText = (bytes: Uint8Array): string => {
-  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+  const buffer = bufferOf(bytes)
   const text = buffer.toString('utf8')
   return isUtf8(buffer) && !text.startsWith(BASE64) ? text : BASE64 + buffer.toString('base64')
 }

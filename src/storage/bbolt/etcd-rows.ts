@@ -18,7 +18,7 @@
 //
 // Integers are big-endian.
 
-import { equalBytes, hexId, type Index, type MemberId, memberId, type Term } from '../../base/index.js'
+import { type Index, type MemberId, type Term, bufferOf, equalBytes, hexId, memberId } from '../../base/index.js'
 import type { LogConfState } from '../../env/index.js'
 import {
   authpb,
@@ -279,4 +279,4 @@ const counterAt = (view: DataView, at: number): number => {
   return high * 2 ** 32 + view.getUint32(at + 4)
 }
 
-const utf8Of = (bytes: Uint8Array): string => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString()
+const utf8Of = (bytes: Uint8Array): string => bufferOf(bytes).toString()

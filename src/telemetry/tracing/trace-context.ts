@@ -1,6 +1,7 @@
 // Parses the header `traceparent` (W3C Trace Context, level 1) as etcd does: `version-traceId-parentId-flags` in
 // lower-case hex.
 
+import { bufferOf } from '../../base/index.js'
 import type { SpanContext } from './span.js'
 
 export const TRACEPARENT = 'traceparent'
@@ -32,4 +33,4 @@ export function parseTraceparent(text: string | undefined): RemoteContext | unde
 
 export const traceparentOf = ({ traceId, spanId }: SpanContext): string => `00-${hex(traceId)}-${hex(spanId)}-01`
 
-const hex = (bytes: Uint8Array): string => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('hex')
+const hex = (bytes: Uint8Array): string => bufferOf(bytes).toString('hex')

@@ -1,6 +1,6 @@
 // `-w json`: what Go's encoding/json makes of etcd's structures.
 
-import { hexId } from '../../../../base/index.js'
+import { bufferOf, hexId } from '../../../../base/index.js'
 import { decodeKeyValue, etcdserverpb as pb } from '../../../../proto/index.js'
 import {
   type HasResponseHeader,
@@ -76,8 +76,7 @@ function* piecesOf(value: unknown): Generator<string> {
 }
 
 function textOf(value: unknown): string {
-  if (value instanceof Uint8Array)
-    return `"${Buffer.from(value.buffer, value.byteOffset, value.length).toString('base64')}"`
+  if (value instanceof Uint8Array) return `"${bufferOf(value).toString('base64')}"`
   if (typeof value === 'string') {
     // The split puts at odd positions the characters that Go escapes differently from `JSON.stringify`.
     const parts = value.split(/([<>&\u2028\u2029\p{Cs}])/u)
