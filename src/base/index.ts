@@ -11,6 +11,7 @@ export * from './file-text.js'
 export * from './host-port.js'
 export { humanBytes } from './human-bytes.js'
 export * from './ids.js'
+export * from './json-fields.js'
 export {
   PREFIX_LEVEL_BYTES_MAX,
   OPEN_END,

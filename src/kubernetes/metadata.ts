@@ -1,7 +1,7 @@
 // Reads the metadata of a stored object. Its protobuf field numbers are the same for every kind, so no schema is
 // needed.
 
-import { bufferOf, keyOf } from '../base/index.js'
+import { bufferOf, keyOf, recordOf } from '../base/index.js'
 import { MalformedMessage } from '../proto/index.js'
 import { decompressed } from './compression.js'
 import { WireMessage, readEnvelope } from './wire.js'
@@ -37,8 +37,6 @@ interface ManagedFields {
   /** Size of the set of fields that the manager owns. */
   readonly fieldsLength: number
 }
-
-type JsonObject = Readonly<Record<string, unknown>>
 
 const OPEN_BRACE = 0x7b
 
@@ -106,15 +104,13 @@ function fromProtobuf(value: Uint8Array): Omit<ObjectMetadata, 'manager'> | unde
   }
 }
 
-export const objectOrEmpty = (value: unknown): JsonObject =>
-  typeof value === 'object' && value !== null ? (value as JsonObject) : {}
 export const stringOrEmpty = (value: unknown): string => (typeof value === 'string' ? value : '')
 export const arrayOrEmpty = (value: unknown): readonly unknown[] => (Array.isArray(value) ? value : [])
 
 function fromJson(value: Uint8Array): Omit<ObjectMetadata, 'manager'> | undefined {
-  const object = objectOrEmpty(JSON.parse(bufferOf(value).toString()))
+  const object = recordOf(JSON.parse(bufferOf(value).toString()))
   const [apiVersion, kind] = [stringOrEmpty(object['apiVersion']), stringOrEmpty(object['kind'])]
-  const metadata = objectOrEmpty(object['metadata'])
+  const metadata = recordOf(object['metadata'])
   if (apiVersion === '' || kind === '' || metadata !== object['metadata']) return undefined
   return {
     apiVersion,
@@ -125,7 +121,7 @@ function fromJson(value: Uint8Array): Omit<ObjectMetadata, 'manager'> | undefine
     isDeleting: stringOrEmpty(metadata['deletionTimestamp']) !== '',
     finalizers: arrayOrEmpty(metadata['finalizers']).map(stringOrEmpty),
     ownerReferences: arrayOrEmpty(metadata['ownerReferences'])
-      .map(objectOrEmpty)
+      .map(recordOf)
       .map((owner) => ({
         apiVersion: stringOrEmpty(owner['apiVersion']),
         uid: stringOrEmpty(owner['uid']),
@@ -133,7 +129,7 @@ function fromJson(value: Uint8Array): Omit<ObjectMetadata, 'manager'> | undefine
         name: stringOrEmpty(owner['name']),
       })),
     managedFields: arrayOrEmpty(metadata['managedFields'])
-      .map(objectOrEmpty)
+      .map(recordOf)
       .map((entry) => ({
         manager: stringOrEmpty(entry['manager']),
         id: ['manager', 'operation', 'subresource'].map((name) => stringOrEmpty(entry[name])).join('\0'),
@@ -146,6 +142,6 @@ function fromJson(value: Uint8Array): Omit<ObjectMetadata, 'manager'> | undefine
 /** Counts the JSON nodes at all depths, without recursion. */
 function countNames(root: unknown): number {
   const found = [root]
-  for (const value of found) for (const child of Object.values(objectOrEmpty(value))) found.push(child)
+  for (const value of found) for (const child of Object.values(recordOf(value))) found.push(child)
   return found.length
 }

@@ -1,9 +1,9 @@
 // Reads what ties an object to others besides its owner references: volumes, addresses and node ports.
 
-import { type Key, bufferOf } from '../base/index.js'
+import { type Key, bufferOf, recordOf } from '../base/index.js'
 import { MalformedMessage } from '../proto/index.js'
 import { decompressed } from './compression.js'
-import { arrayOrEmpty, objectOrEmpty, stringOrEmpty } from './metadata.js'
+import { arrayOrEmpty, stringOrEmpty } from './metadata.js'
 import { ResourceDirectory, objectKey } from './storage-keys.js'
 import { WireMessage, readEnvelope } from './wire.js'
 
@@ -98,7 +98,7 @@ const ofProtobuf = (message: WireMessage): Fields => ({
 })
 
 function ofJson(value: unknown): Fields {
-  const object = objectOrEmpty(value)
+  const object = recordOf(value)
   return {
     text: (_, name) => stringOrEmpty(object[name]),
     texts: (_, name) => arrayOrEmpty(object[name]).map(stringOrEmpty),

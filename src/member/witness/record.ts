@@ -4,13 +4,23 @@
 //
 // `holder` is a member ID in hex, `free` or `new`.
 
-import { type ClusterId, NO_INDEX, NO_TERM, clusterId, hexId, index, memberId, term } from '../../base/index.js'
+import {
+  type ClusterId,
+  NO_INDEX,
+  NO_TERM,
+  clusterId,
+  hexId,
+  index,
+  isHexId,
+  memberId,
+  parseFields,
+  term,
+} from '../../base/index.js'
 import { type RecordRead, type WitnessRecord, drawRecordNumber } from '../../core/raft/index.js'
 import type { Random, WitnessStore } from '../../env/index.js'
 
 const RECORD = 'witness'
 const FORMAT = 1
-const HEX_ID = /^[0-9a-f]{1,16}$/
 
 export function encodeRecord(record: WitnessRecord, url: string): Uint8Array {
   const { id, term, index, nonce } = record
@@ -21,7 +31,7 @@ export function encodeRecord(record: WitnessRecord, url: string): Uint8Array {
 
 /** Returns undefined for anything but a record of this format. */
 export function decodeRecord(bytes: Uint8Array): (WitnessRecord & { readonly url: string }) | undefined {
-  const { quorateWitness, url, cluster, holder, ...numbers } = parseFields(bytes)
+  const { quorateWitness, url, cluster, holder, ...numbers } = parseFields(new TextDecoder().decode(bytes))
   const { id, term: ofTerm, index: at, nonce } = numbers
   if (quorateWitness !== FORMAT || !isHexId(cluster) || !isCount(ofTerm) || !isCount(at)) return undefined
   if (typeof url !== 'string' || !isCount(id) || !isCount(nonce) || id === 0 || nonce === 0) return undefined
@@ -30,16 +40,6 @@ export function decodeRecord(bytes: Uint8Array): (WitnessRecord & { readonly url
   return isHexId(holder) ? { ...record, holder: memberId(BigInt(`0x${holder}`)) } : undefined
 }
 
-/** Returns the fields of a JSON object, and none for other bytes. */
-export function parseFields(bytes: Uint8Array): Readonly<Record<string, unknown>> {
-  try {
-    return Object(JSON.parse(new TextDecoder().decode(bytes))) as Record<string, unknown>
-  } catch {
-    return {}
-  }
-}
-
-export const isHexId = (value: unknown): value is string => typeof value === 'string' && HEX_ID.test(value)
 /** The limit leaves room for the 1 that a heartbeat adds to a nonce. */
 export const isCount = (value: unknown): value is number =>
   typeof value === 'number' && Number.isInteger(value) && value >= 0 && value < Number.MAX_SAFE_INTEGER

@@ -1,8 +1,8 @@
 // A member's ticket for the witness, as it is stored: one line of JSON.
 
-import { type MemberId, hexId, index, memberId } from '../../base/index.js'
+import { type MemberId, hexId, index, isHexId, memberId, parseFields } from '../../base/index.js'
 import type { Ticket } from '../../core/raft/index.js'
-import { isCount, isHexId, parseFields } from './record.js'
+import { isCount } from './record.js'
 
 /** Holds the bytes of one ticket. Both calls are durable when they resolve, and never overlap. */
 export interface TicketStorage {
@@ -17,7 +17,7 @@ export const encodeTicket = (self: MemberId, { id, partner, index }: Ticket): Ui
 
 /** Returns undefined for another member's ticket, or a corrupt one. A member without a ticket only cannot claim. */
 export function decodeTicket(self: MemberId, bytes: Uint8Array): Ticket | undefined {
-  const { witnessTicket: id, member, partner, index: at } = parseFields(bytes)
+  const { witnessTicket: id, member, partner, index: at } = parseFields(new TextDecoder().decode(bytes))
   if (member !== hexId(self) || !isCount(id) || id === 0 || !isHexId(partner) || !isCount(at)) return undefined
   return { id, partner: memberId(BigInt(`0x${partner}`)), index: index(at) }
 }

@@ -2,7 +2,7 @@
 // (etcd server/lease/leasehttp/http.go, server/etcdserver/cluster_util.go, corrupt.go).
 
 import type { RequestOptions } from 'node:https'
-import { type ClusterId, hexId } from '../../base/index.js'
+import { type ClusterId, hexId, isObject } from '../../base/index.js'
 import { type Clock, Code, PeerUnavailable, type QueryMethod, type Status } from '../../env/index.js'
 import {
   type MemberRecord,
@@ -182,7 +182,7 @@ const TRANSLATIONS: ReadonlyMap<string, Translation> = new Map([
       response.hash = numberOf(hash)
       response.compactRevision = numberOf(compacted)
       response.hashRevision = numberOf(at)
-      response.revision = numberOf(isRecord(header) ? (header['revision'] ?? 0) : 0)
+      response.revision = numberOf(isObject(header) ? (header['revision'] ?? 0) : 0)
       return response
     },
   })),
@@ -225,12 +225,9 @@ function hashStatus({ status, body }: HttpResponse): quoratepeer.QueryStatus {
 
 function jsonOf({ status, body }: HttpResponse): Readonly<Record<string, unknown>> {
   const value: unknown = status === 200 ? JSON.parse(body.toString()) : undefined
-  if (!isRecord(value)) throw new Error(`unexpected response with status ${status}`)
+  if (!isObject(value)) throw new Error(`unexpected response with status ${status}`)
   return value
 }
-
-const isRecord = (value: unknown): value is Readonly<Record<string, unknown>> =>
-  typeof value === 'object' && value !== null
 
 function numberOf(value: unknown): number {
   if (Number.isSafeInteger(value)) return value as number

@@ -7,7 +7,17 @@
 //
 // An operator who removes a member in the stage `replacing` has to do so twice, because its next start brings it back.
 
-import { type ClusterId, type MemberId, clusterId, hexId, memberId } from '../../base/index.js'
+import {
+  type ClusterId,
+  type MemberId,
+  areTexts,
+  clusterId,
+  hexId,
+  isHexId,
+  isObject,
+  memberId,
+  parseFields,
+} from '../../base/index.js'
 import type { FileSystem, PeerEndpoint } from '../../env/index.js'
 import { REPLACEMENT_FILE, writeTextAtomically } from '../../storage/index.js'
 
@@ -64,8 +74,7 @@ export const encodeReplacementRecord = (record: ReplacementRecord): string =>
   JSON.stringify(record, (_, value: unknown) => (typeof value === 'bigint' ? hexId(value) : value), 2)
 
 export function decodeReplacementRecord(text: string): ReplacementRecord | undefined {
-  const value = parseJsonObject(text)
-  if (value === undefined) return undefined
+  const value = parseFields(text)
   const { stage, reason, beganMs, peerUrls, isVoter, others, otherNames } = value
   const [cluster, oldId, newId] = [value['clusterId'], value['oldId'], value['newId']].map(idOf)
   const peers = Array.isArray(others) ? others.map(endpointOf) : [undefined]
@@ -94,21 +103,4 @@ function endpointOf(value: unknown): PeerEndpoint | undefined {
   return id === undefined || !areTexts(urls) ? undefined : { id: memberId(id), urls }
 }
 
-/** Returns undefined unless the text is the JSON of an object. */
-export function parseJsonObject(text: string): Readonly<Record<string, unknown>> | undefined {
-  try {
-    const value: unknown = JSON.parse(text)
-    return isObject(value) ? value : undefined
-  } catch {
-    return undefined
-  }
-}
-
-export const isObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
-  typeof value === 'object' && value !== null
-
-const areTexts = (value: unknown): value is readonly string[] =>
-  Array.isArray(value) && value.every((text) => typeof text === 'string')
-
-const idOf = (value: unknown): bigint | undefined =>
-  typeof value === 'string' && /^[0-9a-f]{1,16}$/.test(value) ? BigInt(`0x${value}`) : undefined
+const idOf = (value: unknown): bigint | undefined => (isHexId(value) ? BigInt(`0x${value}`) : undefined)

@@ -18,7 +18,16 @@
 //
 // Integers are big-endian.
 
-import { type Index, type MemberId, type Term, bufferOf, equalBytes, hexId, memberId } from '../../base/index.js'
+import {
+  type Index,
+  type MemberId,
+  type Term,
+  bufferOf,
+  equalBytes,
+  hexId,
+  isHexId,
+  memberId,
+} from '../../base/index.js'
 import type { LogConfState } from '../../env/index.js'
 import {
   authpb,
@@ -249,7 +258,7 @@ const revisionOrNone = (main: number | undefined): Uint8Array | undefined =>
 
 const decodeMemberKey = (key: Uint8Array): MemberId => {
   const text = utf8Of(key)
-  if (!/^[0-9a-f]{1,16}$/.test(text)) throw new MalformedRow('no member id')
+  if (!isHexId(text)) throw new MalformedRow('no member id')
   return memberId(BigInt(`0x${text}`))
 }
 

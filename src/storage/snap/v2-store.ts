@@ -8,7 +8,7 @@
 //
 // Ids appear only in paths, as hex, so ordinary JSON parsing does not round them.
 
-import { hexId, memberId, type MemberId } from '../../base/index.js'
+import { type MemberId, hexId, isHexId, memberId } from '../../base/index.js'
 import type { MemberRecord } from '../../proto/index.js'
 import { MalformedRecord } from '../format/errors.js'
 
@@ -110,7 +110,7 @@ const parseMember = (hex: string, node: unknown): MemberRecord => {
 }
 
 const parseId = (hex: string): MemberId => {
-  if (!/^[0-9a-f]{1,16}$/.test(hex)) throw new MalformedRecord(`v2 store: bad member id ${JSON.stringify(hex)}`)
+  if (!isHexId(hex)) throw new MalformedRecord(`v2 store: bad member id ${JSON.stringify(hex)}`)
   return memberId(BigInt(`0x${hex}`))
 }
 

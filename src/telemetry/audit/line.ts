@@ -1,7 +1,7 @@
 // The format of the audit log: one JSON object a line, all in printable ASCII. docs/operating/audit.md explains the
 // fields.
 
-import type { Key } from '../../base/index.js'
+import { type Key, isObject, isText, parseFields } from '../../base/index.js'
 
 /** A parsed audit line, with types for the fields that a search uses. Keys are escaped as by `keyText`. */
 export interface AuditLine {
@@ -45,16 +45,9 @@ export const touchesPrefix = (key: Key, end: Key, prefix: Key): boolean =>
 
 /** Returns undefined for a corrupt line. */
 export function parseLine(text: string): AuditLine | undefined {
-  try {
-    const value: unknown = JSON.parse(text)
-    return isLine(value) ? value : undefined
-  } catch {
-    return undefined
-  }
+  const value: unknown = parseFields(text)
+  return isLine(value) ? value : undefined
 }
-
-const isText = (value: unknown): value is string => typeof value === 'string'
-const isObject = (value: unknown): value is Record<string, unknown> => typeof value === 'object' && value !== null
 
 function isLine(value: unknown): value is AuditLine {
   if (!isObject(value)) return false

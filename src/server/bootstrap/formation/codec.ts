@@ -1,8 +1,8 @@
 // JSON of the endpoints `/quorate/place` and `/quorate/cluster`, and of `member/place.json` and `member/cluster.json`.
 // Other releases read it, so the keys and their order are fixed, also where the types use other names.
 
+import { areTexts, isHexId, isObject, isText, parseFields, recordOf } from '../../../base/index.js'
 import { type SurvivingLogExtent, asLogEnd } from '../../../member/index.js'
-import { isObject, parseJsonObject } from '../replacement-record.js'
 import type { ProbeResponse, BootstrapAgreement, AgreedMember, BootstrapPlan, FormationStage } from './decide.js'
 import type { TokenReport } from './tokens.js'
 
@@ -37,17 +37,17 @@ function planJson({ token, initialMembers, expected, from }: BootstrapPlan): obj
 
 /** Parses a response of `/quorate/place`. Returns undefined if this release does not understand it. */
 export function decodeProbeResponse(text: string): ProbeResponse | undefined {
-  const value = parseJsonObject(text)
-  const stage = stageOf(value?.['stage'])
-  const [name, slot] = [value?.['name'], value?.['place']]
+  const value = parseFields(text)
+  const stage = stageOf(value['stage'])
+  const [name, slot] = [value['name'], value['place']]
   if (stage === undefined || !isText(name) || !isText(slot)) return undefined
-  const remembers = value?.['remembers']
+  const remembers = value['remembers']
   return {
     name,
     slot,
     stage,
     ...(isText(remembers) && { remembers }),
-    ...(value?.['onlyJoins'] === true && { onlyJoins: true }),
+    ...(value['onlyJoins'] === true && { onlyJoins: true }),
   }
 }
 
@@ -55,13 +55,13 @@ export const encodeClusterRecord = ({ clusterId, flag, proven, hasData, removals
   JSON.stringify({ clusterId, flag, proven, hasData, removals: [...removals], kept: kept && [...kept] })
 
 export function decodeClusterRecord(text: string): ClusterRecord | undefined {
-  const value = parseJsonObject(text)
+  const value = parseFields(text)
   const token = tokenOf(value)
-  const [clusterId, hasData] = [value?.['clusterId'], value?.['hasData']]
-  const removals = listOf(value?.['removals'], removalOf)
+  const [clusterId, hasData] = [value['clusterId'], value['hasData']]
+  const removals = listOf(value['removals'], removalOf)
   if (token === undefined || removals === undefined || !isText(clusterId) || typeof hasData !== 'boolean')
     return undefined
-  const kept = listOf(value?.['kept'], keptOf)
+  const kept = listOf(value['kept'], keptOf)
   return { ...token, clusterId, hasData, removals: new Map(removals), ...(kept && { kept: new Map(kept) }) }
 }
 
@@ -72,12 +72,11 @@ function keptOf(value: unknown): [string, SurvivingLogExtent] | undefined {
 
 function removalOf(value: unknown): [string, boolean] | undefined {
   const [id, isAutomatic] = Array.isArray(value) ? (value as unknown[]) : []
-  return isText(id) && /^[0-9a-f]{1,16}$/.test(id) && typeof isAutomatic === 'boolean' ? [id, isAutomatic] : undefined
+  return isHexId(id) && typeof isAutomatic === 'boolean' ? [id, isAutomatic] : undefined
 }
 
 function tokenOf(value: unknown): TokenReport | undefined {
-  if (!isObject(value)) return undefined
-  const { flag, proven } = value
+  const { flag, proven } = recordOf(value)
   if (!isText(flag)) return undefined
   return isText(proven) ? { flag, proven } : { flag }
 }
@@ -85,7 +84,7 @@ function tokenOf(value: unknown): TokenReport | undefined {
 export const encodeBootstrap = (bootstrap: BootstrapAgreement): string =>
   JSON.stringify(bootstrapJson(bootstrap), undefined, 2)
 
-export const decodeBootstrap = (text: string): BootstrapAgreement | undefined => bootstrapOf(parseJsonObject(text))
+export const decodeBootstrap = (text: string): BootstrapAgreement | undefined => bootstrapOf(parseFields(text))
 
 function stageOf(value: unknown): FormationStage | undefined {
   if (!isObject(value)) return undefined
@@ -108,17 +107,13 @@ function bootstrapOf(value: unknown): BootstrapAgreement | undefined {
 }
 
 function planOf(value: unknown): BootstrapPlan | undefined {
-  if (!isObject(value)) return undefined
-  const { token, expected, from } = value
-  const initialMembers = listOf(value['founders'], (slot) => (isText(slot) ? slot : undefined))
-  if (initialMembers === undefined || !isText(token) || !Number.isSafeInteger(expected) || !isText(from))
-    return undefined
+  const { token, founders: initialMembers, expected, from } = recordOf(value)
+  if (!areTexts(initialMembers) || !isText(token) || !Number.isSafeInteger(expected) || !isText(from)) return undefined
   return { token, initialMembers, expected: expected as number, from }
 }
 
 function memberOf(value: unknown): AgreedMember | undefined {
-  if (!isObject(value)) return undefined
-  const { name, place: slot, nonce } = value
+  const { name, place: slot, nonce } = recordOf(value)
   return isText(name) && isText(slot) && isText(nonce) ? { name, slot, nonce } : undefined
 }
 
@@ -127,5 +122,3 @@ function listOf<T>(value: unknown, read: (item: unknown) => T | undefined): T[] 
   const items = value.map(read)
   return items.every((item) => item !== undefined) ? items : undefined
 }
-
-const isText = (value: unknown): value is string => typeof value === 'string'
