@@ -1,4 +1,4 @@
-import { cpSync, existsSync, readFileSync, readdirSync, renameSync, statSync, utimesSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, readFileSync, readdirSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t, { type Test } from 'tap'
 import { seededRandom } from '#support/base.js'
@@ -11,12 +11,11 @@ import { rejects } from '#support/match.js'
 /** A process that runs throughout the test and holds no lock. */
 const OTHER = process.ppid
 
-/** Returns a file whose lock file was left long ago. */
+/** Returns a file whose lock file has `content`. */
 const fileWithLock = (t: Test, content: string | Uint8Array): string => {
   const path = join(temporaryDirectory(t), 'f')
   writeFileSync(path, '')
   writeFileSync(`${path}.lock`, content)
-  utimesSync(`${path}.lock`, 1, 1)
   return path
 }
 
@@ -35,7 +34,7 @@ t.test('takes over a lock whose pid was reused, or that is empty or corrupt', { 
 })
 
 t.test(
-  'leaves the lock of a running process, also of a release that writes only its pid',
+  'leaves the lock of a running process, also if its start time is unknown',
   { skip: lacks.powerShell },
   async (t) => {
     const held = `${OTHER} ${await processStartTime(OTHER)}\n`
@@ -50,7 +49,7 @@ t.test('a copy of a locked directory is free, and the original stays locked unde
   const path = fileWithLock(t, '')
   await takePidLock(path)
   const start = await processStartTime(process.pid)
-  t.equal(readFileSync(`${path}.lock`, 'latin1').trim(), `${process.pid} ${start}`.trim(), 'as 0.4.0 reads it')
+  t.equal(readFileSync(`${path}.lock`, 'latin1').trim(), `${process.pid} ${start}`.trim(), 'as 0.11.0 reads it')
   const [copy, moved] = [join(temporaryDirectory(t), 'copy'), join(temporaryDirectory(t), 'moved')]
   cpSync(dirname(path), copy, { recursive: true })
   writeFileSync(join(copy, `f.claim-${process.pid}-${start}-00-${statSync(dirname(path), { bigint: true }).ino}`), '')
@@ -59,18 +58,10 @@ t.test('a copy of a locked directory is free, and the original stays locked unde
   for (const each of [path, join(moved, 'f')]) await rejects(t, takePidLock(each), { name: 'FileLocked' })
 })
 
-t.test('leaves the lock that 0.4.0 has taken in a copy', async (t) => {
+t.test('leaves a lock whose .lock-dir names another process', async (t) => {
   const path = fileWithLock(t, `${OTHER} ${await processStartTime(OTHER)}`.trim() + '\n')
   writeFileSync(`${path}.lock-dir`, `${process.pid} earlier 1\n`)
   await rejects(t, takePidLock(path), { name: 'FileLocked' })
-})
-
-t.test('waits for a release that has just created the file to write its pid', async (t) => {
-  const path = fileWithLock(t, '')
-  // It is the time of the file's last change.
-  t.capture(Date, 'now', () => 1000)
-  const locking = takePidLock(path, async () => writeFileSync(`${path}.lock`, `${OTHER}\n`))
-  await rejects(t, locking, { name: 'FileLocked' })
 })
 
 t.test('exactly one of many takes over a stale lock', { skip: lacks.powerShell }, async (t) => {

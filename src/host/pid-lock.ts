@@ -12,11 +12,10 @@
 // inode of its directory, and `<path>.lock-dir` contains `PID START DIR`. The device number is left out, because it can
 // change with each mount.
 //
-// Older releases may use the same directory. So a lock file with only a PID, and without a claim, is valid. And DIR
-// cannot be part of the lock file, because those releases treat a file with three fields as stale.
+// DIR is not part of the lock file: 0.11.0 takes a file with three fields for stale, and would open a locked directory.
 
 import { randomBytes } from 'node:crypto'
-import { readFile, readdir, rename, rm, stat, writeFile } from 'node:fs/promises'
+import { readFile, readdir, rm, stat, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { errorCode } from '../base/index.js'
@@ -25,8 +24,6 @@ import { processStartTime } from './process-start.js'
 
 const CLAIM_ATTEMPTS = 20
 const CLAIM_PAUSE_MS = 50
-/** Time for which an empty lock file is not yet stale: an older release, which takes no claim, may be writing it. */
-const FILL_MS = 2000
 
 interface Holder {
   readonly pid: number
@@ -50,7 +47,7 @@ export const takePidLock = async (path: string, pause: Pause = sleep): Promise<(
   const claim = await takeClaim(path, self, inode, pause)
   try {
     const text = `${self.pid} ${self.start}`.trim()
-    await removeStale(path, lockPath, claim, inode, pause)
+    await removeStale(path, lockPath, inode)
     // `.lock-dir` is created first and removed last, so the lock file never exists without it. A copy of the directory
     // that had only the lock file would appear to be locked.
     await rm(`${lockPath}-dir`, { force: true })
@@ -119,31 +116,16 @@ const create = async (lockPath: string, text: string): Promise<boolean> => {
   }
 }
 
-/** Removes the lock file if it is stale. Throws `FileLocked` if it is still valid. */
-const removeStale = async (
-  path: string,
-  lockPath: string,
-  claim: string,
-  inode: string,
-  pause: Pause,
-): Promise<void> => {
+/**
+ * Removes the lock file if it is stale. The caller holds the claim, so nobody is writing or replacing that file.
+ * @throws FileLocked
+ */
+const removeStale = async (path: string, lockPath: string, inode: string): Promise<void> => {
   try {
-    const { mtimeMs } = await stat(lockPath)
-    const isFresh = Math.abs(Date.now() - mtimeMs) < FILL_MS
-    if (isFresh && (await readHolder(lockPath)) === undefined) await pause(FILL_MS)
     await mustBeStale(path, await readHolder(lockPath), inode)
-    // An older release, which takes no claim, may have replaced the lock file since the check. So move the file away,
-    // check it again, and put it back if it is valid.
-    await rename(lockPath, claim)
+    await rm(lockPath)
   } catch (error) {
-    if (errorCode(error) === 'ENOENT') return
-    throw error
-  }
-  try {
-    await mustBeStale(path, await readHolder(claim), inode)
-  } catch (error) {
-    await rename(claim, lockPath)
-    throw error
+    if (errorCode(error) !== 'ENOENT') throw error
   }
 }
 

@@ -1,7 +1,6 @@
 import t from 'tap'
 import { silentLogger } from '../env/index.js'
 import { HandClock } from '#support/env.js'
-import { containing } from '#support/match.js'
 import { MetricsRegistry } from '../telemetry/metrics/index.js'
 import { LoggedEventHistory } from './event-history.js'
 
@@ -38,25 +37,6 @@ t.test('keeps steps and waits with their times, and reports them to the log and 
   eventHistory.waits('begin a cluster', undefined)
   t.same(eventHistory.page('m1', 'a1').waits, [])
   t.match(metrics.render(), /^quorate_autopilot_waiting_seconds 0$/m)
-})
-
-t.test('reports a renamed step and task under both released names, and logs them once', async (t) => {
-  const { lines, metrics, eventHistory } = setUp()
-  eventHistory.waits('bootstrap or join a cluster', 'm2 does not answer')
-  eventHistory.did('bootstrapping a new cluster', { 'cluster-id': 7n })
-  const { steps, waits } = eventHistory.page('m1', 'a1')
-  const [time, fields, why] = ['2030-01-01T00:00:00.000Z', { 'cluster-id': '7' }, 'm2 does not answer']
-  t.strictSame(steps, [
-    { time, step: 'beginning a cluster', fields, isAlias: true },
-    { time, step: 'bootstrapping a new cluster', fields },
-  ])
-  t.strictSame(waits, [
-    { since: time, task: 'find a place in a cluster', why, isAlias: true },
-    { since: time, task: 'bootstrap or join a cluster', why },
-  ])
-  for (const { step } of steps)
-    t.match(metrics.render(), containing(`quorate_autopilot_steps_total{step="${step}"} 1\n`))
-  t.equal(lines.length, 2)
 })
 
 t.test('is bounded', async (t) => {

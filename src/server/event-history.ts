@@ -13,15 +13,6 @@ const WAITS_MAX = 100
 const FIELDS_MAX = 12
 const TEXT_MAX = 500
 
-/**
- * Maps the name of an action or a task to the name that an earlier release used. Programs may look for either, so the
- * endpoint and the metric report both.
- */
-export const ALIASES: ReadonlyMap<string, string> = new Map([
-  ['bootstrapping a new cluster', 'beginning a cluster'],
-  ['bootstrap or join a cluster', 'find a place in a cluster'],
-])
-
 export interface EventHistoryParts {
   readonly clock: Pick<Clock, 'wallMs'>
   readonly logger: Logger
@@ -34,13 +25,8 @@ export interface EventHistoryBody {
   /** Member id in hex; empty until the member belongs to a cluster. */
   readonly id: string
   /** Automatic steps, oldest first. */
-  readonly steps: readonly (Entry & { readonly time: string; readonly step: string; readonly fields: FieldTexts })[]
-  readonly waits: readonly (Entry & { readonly since: string; readonly task: string; readonly why: string })[]
-}
-
-interface Entry {
-  /** Set on a duplicate of the next entry under its old name (`ALIASES`). Output for people omits such duplicates. */
-  readonly isAlias?: true
+  readonly steps: readonly { readonly time: string; readonly step: string; readonly fields: FieldTexts }[]
+  readonly waits: readonly { readonly since: string; readonly task: string; readonly why: string }[]
 }
 
 type FieldTexts = Readonly<Record<string, string>>
@@ -69,8 +55,6 @@ export class LoggedEventHistory implements EventHistory {
     const { clock, logger } = this.#parts
     logger.info(step, fields)
     this.#counts(step).inc()
-    const alias = ALIASES.get(step)
-    if (alias !== undefined) this.#counts(alias).inc()
     if (this.#steps.length === STEPS_MAX) this.#steps.shift()
     this.#steps.push({ atMs: clock.wallMs(), step, fields: fieldTexts(fields) })
   }
@@ -92,10 +76,12 @@ export class LoggedEventHistory implements EventHistory {
     return {
       name,
       id,
-      steps: this.#steps.flatMap(({ atMs, step, fields }) => withAlias({ time: timeText(atMs), step, fields }, 'step')),
-      waits: [...this.#waits].flatMap(([task, { sinceMs, why }]) =>
-        withAlias({ since: timeText(sinceMs), task, why: why.slice(0, TEXT_MAX) }, 'task'),
-      ),
+      steps: this.#steps.map(({ atMs, step, fields }) => ({ time: timeText(atMs), step, fields })),
+      waits: [...this.#waits].map(([task, { sinceMs, why }]) => ({
+        since: timeText(sinceMs),
+        task,
+        why: why.slice(0, TEXT_MAX),
+      })),
     }
   }
 
@@ -103,11 +89,6 @@ export class LoggedEventHistory implements EventHistory {
     const [first] = this.#waits.values()
     return first === undefined ? 0 : Math.max(0, this.#parts.clock.wallMs() - first.sinceMs) / 1000
   }
-}
-
-function withAlias<Name extends string, T extends Record<Name, string>>(entry: T, name: Name): (T & Entry)[] {
-  const alias = ALIASES.get(entry[name])
-  return alias === undefined ? [entry] : [{ ...entry, [name]: alias, isAlias: true }, entry]
 }
 
 const timeText = (atMs: number): string => new Date(atMs).toISOString()

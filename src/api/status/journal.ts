@@ -40,19 +40,17 @@ export function parseJournal(value: unknown, clean: (text: string) => string = S
     name: stringIn(name),
     id: stringIn(id),
     ...(typeof clusterId === 'string' && { clusterId: stringIn(clusterId) }),
-    steps: listOf(steps).map(({ time, step, fields, isAlias }) => ({
+    steps: listOf(steps).map(({ time, step, fields }) => ({
       time: stringIn(time),
       step: stringIn(step),
       fields: Object.fromEntries(
         Object.entries(recordOf(fields)).map(([key, text]) => [stringIn(key), stringIn(text)]),
       ),
-      ...(isAlias === true && { isAlias: true as const }),
     })),
-    waits: listOf(waits).map(({ since, task, why, isAlias }) => ({
+    waits: listOf(waits).map(({ since, task, why }) => ({
       since: stringIn(since),
       task: stringIn(task),
       why: stringIn(why),
-      ...(isAlias === true && { isAlias: true as const }),
     })),
     ...(Array.isArray(links) && { links: listOf(links).map(linkOf) }),
     ...(Array.isArray(originMismatches) && { originMismatches: stringsIn(originMismatches) }),

@@ -12,7 +12,7 @@ export const bytesText = (bytes: number): string => {
 export interface Release {
   /** Program that the member runs, if it is known. */
   readonly program?: 'quorate' | 'etcd' | undefined
-  /** Release of quorate; older releases do not report it. */
+  /** Release of quorate; etcd reports none. */
   readonly build?: { readonly version: string; readonly commit: string } | undefined
   /** Version of etcd that the member reports to clients. */
   readonly version?: string | undefined
@@ -21,7 +21,6 @@ export interface Release {
 /** Formats the program and version that a member runs; empty if nothing is known. */
 export function versionText({ program, build, version = '' }: Release): string {
   if (build !== undefined) return `quorate ${build.version} (${build.commit})`
-  if (program === 'quorate') return 'quorate (older release)'
   return program === 'etcd' && version !== '' ? `etcd ${version}` : version
 }
 

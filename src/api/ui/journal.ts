@@ -1,6 +1,6 @@
 // Reads the problems, actions, broken links and build of each member that the browser reaches, from `quorate/journal`.
 
-import { type ProblemsAndBackup, type WitnessReport, parseJournal, problemsFrom } from '../status/index.js'
+import { type ProblemsAndBackup, type WitnessReport, parseJournal } from '../status/index.js'
 import { fetchText, isReachable } from './gateway.js'
 import type { Release } from './words.js'
 
@@ -58,13 +58,22 @@ export async function readEventHistory(urls: readonly string[]): Promise<MemberE
 
 export function eventHistoryOf(page: unknown): MemberEventHistory {
   const journal = parseJournal(page)
-  const { name: member, id, clusterId = '', build, links = [], heldVersion = '', backup, witness } = journal
-  const steps = journal.steps.filter(({ isAlias }) => isAlias !== true)
-  const waits = journal.waits.filter(({ isAlias }) => isAlias !== true)
+  const {
+    name: member,
+    id,
+    clusterId = '',
+    build,
+    links = [],
+    heldVersion = '',
+    backup,
+    witness,
+    steps,
+    waits,
+  } = journal
   return {
     ...(backup && { backup }),
     ...(witness && { witness }),
-    problems: journal.problems ?? problemsFrom({ ...journal, waits }, Date.now()),
+    problems: journal.problems ?? [],
     name: member,
     clusterId,
     id,

@@ -1,8 +1,6 @@
 // The address of what the page shows. It is in the URL's fragment, so that links, reloads and the back button work:
 //
 //   #cluster     #space?prefix=/a/     #keys?prefix=/a/&search=web&key=/a/web&revision=7&against=5
-//
-// Links from earlier releases name no view (`#prefix=/a/&key=/a/web`). They open the keys view.
 
 import { parseKey, urlText } from './key-text.js'
 
@@ -32,7 +30,7 @@ export function parseAddress(fragment: string): PageAddress {
   const bytes = (field: string): string => parseKey(fields.get(field) ?? '')
   const count = (field: string): number => (/^\d{1,15}$/.test(bytes(field)) ? Number(bytes(field)) : 0)
   return {
-    view: VIEWS.find((view) => view === name) ?? (fields.has('prefix') ? 'keys' : 'cluster'),
+    view: VIEWS.find((view) => view === name) ?? 'cluster',
     prefix: bytes('prefix'),
     search: bytes('search'),
     deleted: bytes('deleted') === '1',

@@ -60,11 +60,6 @@ export interface Call {
 /** Wraps a call. The hook must invoke `run`, which makes the call, and return its promise. */
 export type CallHook = <T>(call: Call, run: () => Promise<T>) => Promise<T>
 
-/** The type of a method lets a hook pass that was declared for the fewer events of an earlier release. */
-interface EventHook {
-  hook(event: ClientEvent): void
-}
-
 export interface ConnectOptions {
   /**
    * `http://`, `https://` or `unix://` URLs, or host and port. When one is lost, the next one is used. Each address
@@ -83,7 +78,7 @@ export interface ConnectOptions {
   /** Timeout in milliseconds of a call with all its attempts, and of the first connection. Default: 10,000. */
   readonly timeoutMs?: number | undefined
   /** Called on connects, disconnects, failed attempts and reports. Meant for logging. Default: some reports warn. */
-  readonly onEvent?: EventHook['hook'] | undefined
+  readonly onEvent?: ((event: ClientEvent) => void) | undefined
   /** Runs around each call, for metrics and traces. */
   readonly onCall?: CallHook | undefined
 }

@@ -331,7 +331,7 @@ function withStanding(state: MemberState, { problem }: CatchUpStatus): MemberSta
   return { ...state, health: 'ill', problem: state.problem === '' ? problem : `${state.problem}; ${problem}` }
 }
 
-/** Tells whether a member runs without a leader. Older releases do not say so; an unanswered gRPC call then counts. */
+/** Tells whether a member runs without a leader. A starting one does not say; an unanswered gRPC call then counts. */
 const isStranded = ({ isSilent, eventHistory }: Probe): boolean =>
   eventHistory !== undefined && !(eventHistory.hasLeader ?? !isSilent)
 

@@ -1,6 +1,6 @@
 // Manages the directory of V8's code cache. Without the cache, compiling takes a third of the start-up time.
 
-import { existsSync, lstatSync, mkdirSync, readdirSync, rmSync, rmdirSync, statSync } from 'node:fs'
+import { existsSync, lstatSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs'
 import * as nodeModule from 'node:module'
 import { isAbsolute, join, resolve } from 'node:path'
 import { errorCode } from '../../base/index.js'
@@ -72,8 +72,7 @@ export const cacheDirectory = (env: NodeJS.ProcessEnv, userId = process.getuid?.
       if (!isAbsolute(home) || statSync(home).uid !== userId) return undefined
       parent = join(home, '.cache')
       // A service's home is often its data directory. Keep no cache there, since a restore needs that directory empty.
-      if (existsSync(join(home, 'member/snap'))) removeCache(parent)
-      if (!existsSync(parent)) return undefined
+      if (existsSync(join(home, 'member/snap')) || !existsSync(parent)) return undefined
     }
     const directory = join(parent, 'quorate')
     // One by one: Node.js' recursive mkdir never returns where a directory cannot be created in an existing one, as in
@@ -87,16 +86,6 @@ export const cacheDirectory = (env: NodeJS.ProcessEnv, userId = process.getuid?.
     // Missing, read-only or full: the program starts without the cache.
     return undefined
   }
-}
-
-/** Removes the cache that releases up to 0.3.0 leave in any home directory. Throws if `parent` has other files too. */
-const removeCache = (parent: string): void => {
-  const directory = join(parent, 'quorate')
-  if (existsSync(directory)) {
-    removeOldCodeCaches(directory, Infinity)
-    for (const path of [...pathsIn(directory, NODE_DIRECTORY, 'isDirectory'), directory]) rmdirSync(path)
-  }
-  rmdirSync(parent)
 }
 
 /** Creates a directory. It is no error if another member has just created it. */

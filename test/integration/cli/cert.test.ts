@@ -1,7 +1,6 @@
 // `quorate cert`: its files, what it refuses, and real etcd with its certificates.
-import { spawnSync } from 'node:child_process'
 import { type X509Certificate, generateKeyPairSync } from 'node:crypto'
-import { appendFileSync, chmodSync, mkdirSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { appendFileSync, chmodSync, mkdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { containing, matches } from '#support/match.js'
@@ -9,7 +8,7 @@ import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js
 import { cleanEnvironment } from '../../support/child.js'
 import { etcdctl } from '../../support/etcdctl.js'
 import { freePort } from '../../support/ports.js'
-import { missing, repositoryRoot } from '../../support/repository.js'
+import { missing } from '../../support/repository.js'
 import { READY_LINE, serverCommand } from '../../support/server.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
@@ -87,7 +86,7 @@ t.test('every list names the current members, and a bootstrap needs only the ini
   removeMembers(pki, 'm2')
   t.match(await pki.must('create m6=10.0.0.6'), /Copy the files of a4, m1, m5 to/)
   t.same(plans('m1', 'a4', 'm5', 'm6'), ['a4,m1,m5,m6 0 join'])
-  // As release 0.5.0 left it.
+  // An outdated copy of the file.
   writeFileSync(pki.at('m1/etcd.env'), made.read('m1/etcd.env'))
   t.same(await pki.changedBy('create --client reader'), ['reader.crt', 'reader.key'])
   t.same(await pki.changedBy('create m1=10.0.0.1'), ['m1/etcd.env'])
@@ -311,57 +310,12 @@ t.test('certificate files carry the CAs below the root', async (t) => {
   await carries('rotate 2', 'b')
 })
 
-t.test('deploy/certificates.sh opens no key in a directory that others can enter', async (t) => {
+t.test('with --no-settings, members get no etcd.env, and their own names for the peer port', async (t) => {
   const pki = new Pki(workbench)
-  mkdirSync(pki.path)
-  writeFileSync(pki.at('notes'), '')
-  for (const [mode, keyMode, stderr] of [
-    [0o755, 0o600, /chmod 700/],
-    [0o750, 0o600, /chmod 700/],
-    [0o700, 0o644, /^$/],
-  ] as const) {
-    chmodSync(pki.path, mode)
-    const result = spawnSync(join(repositoryRoot, 'deploy/certificates.sh'), [pki.path, 'm1'], { encoding: 'utf8' })
-    matches(t, result, { status: mode === 0o700 ? 0 : 1, stderr })
-    t.same(
-      ['', 'm1/peer.key'].map((name) => statSync(pki.at(name)).mode & 0o777),
-      [mode, keyMode],
-    )
-  }
-})
-
-t.test('deploy/certificates.sh names a remedy if it cannot close an empty directory', async (t) => {
-  const pki = new Pki(workbench)
-  mkdirSync(pki.path)
-  chmodSync(pki.path, 0o777)
-  const programs = workbench.directory()
-  writeFileSync(join(programs, 'chmod'), '#!/bin/sh\nexit 1\n', { mode: 0o755 })
-  const env = { ...process.env, PATH: `${programs}:${process.env['PATH']}` }
-  const script = join(repositoryRoot, 'deploy/certificates.sh')
-  matches(t, spawnSync(script, [pki.path, 'm1'], { encoding: 'utf8', env }), { status: 1, stderr: /a new directory/ })
-  t.same(readdirSync(pki.path), [])
-  matches(t, spawnSync(script, [pki.at('new'), 'm1'], { encoding: 'utf8' }), { status: 0, stdout: /^Created/ })
-})
-
-t.test('deploy/certificates.sh has the command line and the files of release 0.3.0', async (t) => {
-  const pki = new Pki(workbench)
-  const script = (...args: string[]) =>
-    spawnSync(join(repositoryRoot, 'deploy/certificates.sh'), [pki.path, ...args], { encoding: 'utf8' })
-  mkdirSync(pki.path)
-  chmodSync(pki.path, 0o755)
-  matches(t, script(), { status: 0, stdout: /^Closed .* to other users/, stderr: /^$/ })
-  const before = pki.contents()
-  const files = MEMBER_FILES.filter((name) => name !== 'etcd.env')
-  const members = ['tls1', 'tls2', 'tls3'].flatMap((name) => [name, ...filesOf(name, ...files)])
-  t.strictSame(Object.keys(before), ['ca.crt', 'ca.key', 'client.crt', 'client.key', ...members])
-  matches(t, script('tls1', 'n1=10.0.0.11,*.example'), { status: 0 })
-  matches(t, pki.contents(), before)
-  matches(t, pki.certificate('n1/peer'), {
-    subject: /^CN=n1$/,
-    subjectAltName: containing('10.0.0.11, DNS:*.example, DNS:n1, DNS:localhost'),
-  })
-  const modes = ['', 'ca.key', 'n1', 'n1/peer.key'].map((name) => statSync(pki.at(name)).mode & 0o777)
-  t.strictSame(modes, [0o700, 0o600, 0o755, 0o644])
+  await pki.must('create --no-settings --client=client m1')
+  const files = filesOf('m1', ...MEMBER_FILES.filter((name) => name !== 'etcd.env'))
+  t.strictSame(Object.keys(pki.contents()), ['ca.crt', 'ca.key', 'client.crt', 'client.key', 'm1', ...files])
+  t.equal(pki.certificate('m1/peer').subject, 'CN=m1')
 })
 
 t.test('without settings of the others, a new member gets none, and its own name for the peer port', async (t) => {

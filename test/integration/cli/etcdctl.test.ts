@@ -70,13 +70,19 @@ t.test('only the name etcdctl gives up the ways of the released commands', async
   matches(t, await quorate('get a'), { stdout: 'a\nb\n' }, 'a refused format deletes nothing')
 })
 
-t.test("under its own name, the word after watch's -- ends the range, as in 0.3.0", async (t) => {
-  await quorate('put w1 v')
-  const revision = /"mod_revision":(\d+)/.exec((await quorate('get w1 -w json')).stdout)![1]!
-  const args = [linkNamed(workbench, 'quorate'), 'watch', `--rev=${revision}`, 'w0', '--', 'w2']
-  const watcher = workbench.spawn(process.execPath, args, { env: { ...cleanEnvironment(), ...env } })
-  t.ok(await printed(watcher, /^PUT\nw1\nv\n/))
-  await watcher.kill()
+t.test("under its own name, watch's -- precedes a program after a key, and otherwise the key", async (t) => {
+  await quorate('put -- -w v')
+  const revision = (JSON.parse((await quorate('put w v -w json')).stdout) as { header: { revision: number } }).header
+    .revision
+  for (const [words, output] of [
+    [['--', '-w'], /^PUT\n-w\nv\n/],
+    [['w', '--', 'env'], /^ETCD_WATCH_KEY="w"$/m],
+  ] as const) {
+    const args = [linkNamed(workbench, 'quorate'), 'watch', `--rev=${revision - 1}`, ...words]
+    const watcher = workbench.spawn(process.execPath, args, { env: { ...cleanEnvironment(), ...env } })
+    t.ok(await printed(watcher, output))
+    await watcher.kill()
+  }
 })
 
 t.test('leases and transactions', async (t) => {

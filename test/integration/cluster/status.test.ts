@@ -164,10 +164,7 @@ t.test('the survivor of a lost quorum, without and with authentication', async (
 
 t.test('a member that has not bootstrapped yet reports what it waits for', async (t) => {
   const since = new Date(Date.now() - 600_000).toISOString()
-  const waits = [
-    { since, task: 'begin a cluster', why: 'no answer from m2\u001b[2J' },
-    { since, task: 'an alias', why: '', isAlias: true },
-  ]
+  const waits = [{ since, task: 'begin a cluster', why: 'no answer from m2\u001b[2J' }]
   const page = { name: 'm1\u009b2J', steps: [{ time: since, step: 'asked', fields: { of: 'm2' } }, 'x'], waits }
   const server = createServer((request, response) => {
     response.statusCode = request.url === '/quorate/journal' ? 200 : 404
@@ -183,7 +180,6 @@ t.test('a member that has not bootstrapped yet reports what it waits for', async
   const { code, stdout } = await quorateCommand(workbench, [...STATUS, `--endpoints=${endpoint}`])
   t.equal(code, 1)
   t.match(stdout, /^Waiting\n {2}m1\uFFFD2J to begin a cluster, for 1\d min: no answer from m2\uFFFD\[2J$/m)
-  t.notMatch(stdout, 'an alias')
   t.match(stdout, /m1\uFFFD2J: asked \(of m2\)$/m)
 })
 

@@ -1,13 +1,13 @@
 // Runs every example of the pages about the client and about embedded servers, and that of the README, in a directory
 // where the package is installed, and compiles all of them as strict TypeScript. Where they name etcd's usual address,
 // they get that of a server of their own; nothing else is modified.
-import { execFile, spawnSync } from 'node:child_process'
+import { execFile } from 'node:child_process'
 import { existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t, { type Test } from 'tap'
 import { startEtcd } from '#src/index.js'
-import { example, examplesIn, examplesOf } from '../../docs/examples.js'
+import { example, examplesOf } from '../../docs/examples.js'
 import { cleanEnvironment } from '../../support/child.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
@@ -44,15 +44,6 @@ const scripts = [
   example('README.md', 'import { startEtcd }'),
 ]
 const USUAL = '127.0.0.1:2379'
-
-/** Programs written for a release run unchanged with every later one. */
-const RELEASED = 'aa2450f:docs/embedding.md'
-const { status, stdout: releasedPage } = spawnSync('git', ['show', RELEASED], { cwd: repositoryRoot, encoding: 'utf8' })
-const released = examplesIn(RELEASED, releasedPage).flatMap(({ language, text }) => (language === 'js' ? [text] : []))
-
-t.test('the history has the examples of the release', { skip: status !== 0 && `no ${RELEASED} here` }, async (t) => {
-  t.equal(released.length, 7)
-})
 
 t.test('the page has examples for every runner', async (t) => {
   const used = scripts.map((text) => RUNNERS.find(({ uses }) => uses.test(text))!.name)
@@ -107,7 +98,7 @@ for (const [compiler, flags] of Object.entries(COMPILERS)) {
   })
 }
 
-for (const [i, text] of [...new Set([...scripts, ...released])].entries()) {
+for (const [i, text] of scripts.entries()) {
   const { name, file, command } = RUNNERS.find(({ uses }) => uses.test(text))!
   const skip = isOfNpm(text) && !hasRunners && `${name} is missing (scripts/install/test-runners.sh gets it)`
   t.test(`example ${i + 1} runs with ${name}`, { skip, buffered: true }, async (t) => {

@@ -170,8 +170,7 @@ t.test('shows space, clients and keys', { skip: missingBrowser }, async (t) => {
     await browser.waitForText(/2 found/)
     await search(browser, '%ff%00')
     await browser.waitForText(/1 found[^]*%FF%00/)
-    // The address of earlier releases.
-    await go(browser, '#prefix=/odd/')
+    await go(browser, '#keys?prefix=/odd/')
     const text = await browser.waitForText(/javascript:hurt/)
     for (const name of [MARKUP, '%E2%80%AEgpj.exe%0A', '%FF%00"&key=#%2541', 'longlong…'])
       t.ok(text.includes(name), name)
@@ -222,7 +221,7 @@ t.test('shows space, clients and keys', { skip: missingBrowser }, async (t) => {
     await go(browser, '#keys?search=-399')
     await browser.waitForText(/5 found in the names of 2,000 keys that you may read\. Values/)
     t.notMatch(await browser.read('document.body.textContent'), /events\/|secrets\/|default\/|odd|grpc-node/)
-    await go(browser, '#prefix=/registry/secrets/&key=/registry/secrets/default/secret-1')
+    await go(browser, '#keys?prefix=/registry/secrets/&key=/registry/secrets/default/secret-1')
     await browser.waitForText(/(You have no permission to read this\.[^]*){2}/)
     await click(browser, '#views', 'Space')
     await browser.waitForText(/You have no permission to read this/)

@@ -27,12 +27,11 @@ const WORDS = [
 ]
 const text = (): string => Array.from({ length: random.below(8) }, () => WORDS[random.below(WORDS.length)]).join('')
 
-t.test('released addresses open the keys, and malformed parts have their defaults', async (t) => {
+t.test('malformed parts of an address have their defaults', async (t) => {
   matches(t, parseAddress(''), { view: 'cluster' })
   matches(t, parseAddress('#members-title'), { view: 'cluster' })
   matches(t, parseAddress('#keys'), { view: 'keys', prefix: '' })
-  matches(t, parseAddress('#prefix='), { view: 'keys', prefix: '' })
-  matches(t, parseAddress('#prefix=/a/&key=/a/%FF=b'), { view: 'keys', prefix: '/a/', key: '/a/\xff=b' })
+  matches(t, parseAddress('#keys?prefix=/a/&key=/a/%FF=b'), { view: 'keys', prefix: '/a/', key: '/a/\xff=b' })
   for (const revision of ['-1', '1e3', '1.5', 'x', '', '9'.repeat(20)])
     matches(t, parseAddress(`#keys?key=a&revision=${revision}`), { key: 'a', revision: 0 }, revision)
 })

@@ -14,7 +14,6 @@ t.test('versions say what is known of a member', async (t) => {
   const build = { version: '0.2.0', commit: '0123abcd-dirty' }
   for (const [member, text] of [
     [{ program: 'quorate', build, version: '3.7.1' }, 'quorate 0.2.0 (0123abcd-dirty)'],
-    [{ program: 'quorate', version: '3.7.1' }, 'quorate (older release)'],
     [{ program: 'etcd', version: '3.5.30' }, 'etcd 3.5.30'],
     [{ version: '3.5.30' }, '3.5.30'],
     [{ program: 'etcd' }, ''],

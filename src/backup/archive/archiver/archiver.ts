@@ -136,7 +136,7 @@ export class Archiver {
     const checks = this.#keyCheck?.run(() => (this.#position ?? resumed.position)?.timeline)
     this.#running = Promise.all([
       this.#runSessions(resumed),
-      this.#takeFulls(resumed),
+      this.#takeFulls(),
       this.#report(),
       checks,
       this.#logCheck.run(resumed.logs ?? []),
@@ -284,7 +284,7 @@ export class Archiver {
     this.#options.logger.warn('backup: gap in the archive, closing it with a full snapshot', { reason })
   }
 
-  #takeFulls({ needsFull = false }: ArchiveResumePoint): Promise<void> {
+  #takeFulls(): Promise<void> {
     const { store, clock, logger, fullEveryMs, endpoints } = this.#options
     return takeFullSnapshots({
       store,
@@ -297,7 +297,6 @@ export class Archiver {
       position: () => this.#position,
       storedTimeline: () => this.#log.storedTimeline,
       auth: () => this.#auth,
-      needsFull,
       prune: () => this.#prune(),
       onSaved: () => this.#keyCheck?.noteFull(),
       signal: this.#stopping.signal,

@@ -44,8 +44,6 @@ export interface FullSnapshotOptions {
   readonly storedTimeline: () => string | undefined
   /** Returns the auth state that a member reported last; undefined before the first report. */
   readonly auth: () => AuthState | undefined
-  /** The first snapshot is due at once. */
-  readonly needsFull: boolean
   /** Frees space before each snapshot. */
   readonly prune: () => Promise<void>
   readonly onSaved: () => void
@@ -60,7 +58,6 @@ export const takeFullSnapshots = async (options: FullSnapshotOptions): Promise<v
   let dueMs = 0
   let listedMs = -Infinity
   let takenMs = -Infinity
-  let { needsFull } = options
   /** Auth state that the newest snapshot contains. */
   let archived: AuthState | undefined
   /**
@@ -81,7 +78,7 @@ export const takeFullSnapshots = async (options: FullSnapshotOptions): Promise<v
     const nowMs = clock.monotonicMs()
     const isSwitched = live !== stale && live?.isEnabled !== undefined && live.isEnabled !== archived?.isEnabled
     const hasOtherUsers = live?.revision !== archived?.revision && nowMs >= takenMs + AUTH_PAUSE_MS
-    const isOutdated = needsFull || archived === UNREADABLE || isSwitched || hasOtherUsers
+    const isOutdated = archived === UNREADABLE || isSwitched || hasOtherUsers
     const isListed = current.timeline === timeline && nowMs < listedMs + LIST_EVERY_MS
     if (isListed && !isOutdated && !isDue(options, dueMs)) continue
     try {
@@ -108,7 +105,6 @@ export const takeFullSnapshots = async (options: FullSnapshotOptions): Promise<v
       })
       archived = live && { revision: live.revision, isEnabled }
       stale = options.auth()
-      needsFull = false
       takenMs = clock.monotonicMs()
       metrics.fullTime.set(Math.floor(clock.wallMs() / 1000))
       metrics.health.set('no_snapshot', undefined)

@@ -5,7 +5,7 @@ import { KeyRefused } from '../../../env/index.js'
 import { Archive } from '../archive.js'
 import { applyListing } from '../lease-log.js'
 import type { LogScan } from '../log-scan.js'
-import { findCoveringLogs, NotInArchive, oldLogsWithNewChanges } from '../point-in-time.js'
+import { findCoveringLogs, NotInArchive } from '../point-in-time.js'
 import type { Timeline } from '../names.js'
 import { RevisionJoiner } from '../revisions.js'
 import type { ArchiveStore } from '../store.js'
@@ -17,10 +17,6 @@ export interface ArchiveResumePoint {
   /** Reason why the archive cannot be continued. */
   readonly gap: string | undefined
   readonly leases: ReadonlyMap<LeaseId, number>
-  /**
-   * A snapshot is due at once: the newest state needs `oldLogsWithNewChanges`, which releases up to 0.7.0 do not read.
-   */
-  readonly needsFull?: boolean
   /** Logs of the timeline that is continued. */
   readonly logs?: Timeline['logs']
 }
@@ -68,12 +64,10 @@ export const findResumePoint = async (store: ArchiveStore, encrypts: boolean): P
   }
   for (const listing of scan.listings) applyListing(leases, listing)
   const revisions = new RevisionJoiner(to, scan.digest)
-  const needsFull = full !== undefined && (await oldLogsWithNewChanges(archive, timeline, full, to)).length > 0
   return {
     position: { timeline: timeline.id, cluster: scan.cluster!, revisions },
     gap: undefined,
     leases,
-    needsFull,
     logs: timeline.logs,
   }
 }

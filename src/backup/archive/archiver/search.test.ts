@@ -35,7 +35,7 @@ class Site {
   /** Logs whose appends succeed, but do not reach `files`. */
   readonly unlinked = new Set<string>()
   cluster = new ModelCluster(1n)
-  /** The archive may have changes that 0.7.0 does not find. */
+  /** The archive may have changes in an old log, as archivers up to 0.7.0 wrote them. */
   #mayBeOverdue = false
   readonly #lost: { readonly history: History; readonly timeline: string; readonly replacedMs: number }[] = []
   readonly #errors: string[] = []
@@ -70,7 +70,6 @@ class Site {
   async start(): Promise<void> {
     const { clock, cluster } = this
     const newId = (): string => String(++this.#ids).padStart(8, '0')
-    this.#mayBeOverdue = false
     this.#archiver = new Archiver({
       store: this.#store,
       encrypts: false,
@@ -191,7 +190,7 @@ t.test('the newest state restores with its authentication, and so does that of a
   forSeeds(seedsToRun(hasFixedSeeds() ? 8 : 60), play),
 )
 
-t.test('an archive with changes in an old log restores, and gets one snapshot for earlier releases', async (t) => {
+t.test('an archive with changes in an old log restores without a further snapshot', async (t) => {
   const site = new Site()
   await site.start()
   for (const step of [
@@ -207,7 +206,7 @@ t.test('an archive with changes in an old log restores, and gets one snapshot fo
   const { timelines } = await Archive.open(site.files)
   t.same(
     timelines.map(({ fulls }) => fulls.map(({ revision }) => revision)),
-    [[1, 2, 3]],
+    [[1, 2]],
   )
   await site.stop()
 })

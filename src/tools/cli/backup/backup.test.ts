@@ -30,7 +30,7 @@ t.test('refuses contradictory arguments before anything is written', async (t) =
     [run, [`--to=${dir}`, '--metrics-listen=1'], /^128 Error: --metrics-listen: address 1: missing port in address$/],
     [run, [`--to=${note}`], /^128 Error: --to: .*note.txt is not a directory; /],
     [run, [`--to=${note}`, '--keep=-168h'], /^128 Error: --keep must not be negative; /],
-    [run, ['--to=gs://b/etcd', '--full-every=1ms'], /^128 Error: --to: gs:.* is neither .* \.\/gs:\/b\/etcd instead/],
+    [run, ['--to=gs://b/etcd', '--full-every=1ms'], /^128 Error: --to: gs:.* is neither .* set AWS_ENDPOINT_URL_S3/],
     [run, ['--to=S3://b', '--full-every=1ms'], /^128 Error: --to: S3:.* is neither /],
     [list, [], /^128 Error: --from is required$/],
     [list, [from, '-w', 'x'], /^4 Error: unsupported output format$/],

@@ -43,16 +43,12 @@ const prepareTarget = async (flags: FlagValues, writer: string, logger: Logger):
   return store
 }
 
-/**
- * Refuses a URL such as gs://bucket in `--to`. `--from` still reads it as a local path, because archives of releases up
- * to 0.7.0 may have been written to such a directory.
- */
+/** Refuses a URL such as gs://bucket in `--to`, which would otherwise name a local directory. */
 const refuseUrl = (url: string): void => {
   if (!/^[a-z][a-z\d+.-]+:\/\//i.test(url)) return
   throw badArguments(
     `--to: ${url} is neither a directory nor s3://bucket/prefix; for a store other than Amazon S3, use s3:// and set ` +
-      `AWS_ENDPOINT_URL_S3. Releases up to 0.7.0 wrote to the local directory ./${url.replace(/\/+/g, '/')} instead: ` +
-      'give that path to --from or --to',
+      'AWS_ENDPOINT_URL_S3',
   )
 }
 

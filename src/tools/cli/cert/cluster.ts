@@ -54,7 +54,7 @@ export class ClusterEnvFiles {
     }
   }
 
-  /** Whether any existing member has an etcd.env. Members that deploy/certificates.sh has created have none. */
+  /** Whether any existing member has an etcd.env. Members that were created with --no-settings have none. */
   get hasSettings(): boolean {
     return this.#known.size > 0
   }
@@ -88,8 +88,8 @@ export class ClusterEnvFiles {
       const [token, ...others] = new Set(known.map((settings) => settings.get(TOKEN)))
       if (token === undefined || others.length > 0) return []
       this.#record(token)
-      // No member changes, but an older release may have left ETCD_INITIAL_CLUSTER incomplete. Complete it, unless this
-      // run names only clients: such a run must not change any member's file.
+      // No member changes, but one may have become a read replica, whose list must name no replica. Update the lists,
+      // unless this run names only clients: such a run must not change any member's file.
       const urls = new Set(known.flatMap((settings) => settings.get(PEER_URL)?.match(/^[^,]+$/) ?? []))
       if (namesMembers && urls.size === known.length) this.#completeLists(known, this.#peers([]), initial())
       return this.#replaceEdited()

@@ -158,7 +158,7 @@ async function maybeChangeHosts(
   if (!hasHosts && hosts[0] !== first) {
     throw new CommandFailed(`member ${name} exists, with the hosts ${ownText(before)}. Give it as ${name}=HOST,...`)
   }
-  // Members without settings, as from deploy/certificates.sh, may have their name as a host. Keep that host.
+  // Members without settings may have their name as a host. Keep that host.
   const own = cluster.hasSettings ? [] : before.filter((host) => host === name.toLowerCase() && authority.allows(host))
   const all = authority.withLocalHosts([...hosts, ...own])
   const changed = await Promise.all(pairs.map((pair) => authority.reissue(pair, pair.key, all)))

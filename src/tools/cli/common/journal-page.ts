@@ -12,7 +12,7 @@ export type HistoryStep = EventHistoryBody['steps'][number]
 export type HistoryWait = EventHistoryBody['waits'][number]
 export type ReportedLink = NonNullable<LinksBody['links']>[number]
 export type ReportedMember = NonNullable<LinksBody['members']>[number]
-/** Response of /quorate/journal. Older releases omit `build`, `members`, `hasLeader` and `peerUrls`. */
+/** Response of /quorate/journal. A member that is still starting omits `members` and `hasLeader`. */
 export type JournalResponse = EventHistoryBody &
   LinksBody &
   CertificatesBody &
@@ -86,16 +86,9 @@ const jsonOf = (text: string): unknown => {
 
 export const parseJournalResponse = (value: unknown): JournalResponse => parseJournal(value, sanitizeForTerminal)
 
-/**
- * Returns the members that a /quorate/journal response names. For older releases they are derived from its peer
- * connections (`links`), which do not tell learners from voters.
- */
-export const membersInJournal = ({ id, name, links, members }: JournalResponse): readonly ReportedMember[] => {
-  const linked = links === undefined ? [] : [{ id, name, urls: [] }, ...links]
-  const all =
-    members ?? linked.map(({ id, name, urls }) => ({ id, name, peerUrls: urls, clientUrls: [], isLearner: false }))
-  return all.filter(({ id }) => /^[0-9a-f]{1,16}$/.test(id))
-}
+/** Returns the members that a /quorate/journal response names. */
+export const membersInJournal = ({ members = [] }: JournalResponse): readonly ReportedMember[] =>
+  members.filter(({ id }) => /^[0-9a-f]{1,16}$/.test(id))
 
 const recordOf = (value: unknown): Readonly<Record<string, unknown>> =>
   typeof value === 'object' && value !== null ? (value as Readonly<Record<string, unknown>>) : {}

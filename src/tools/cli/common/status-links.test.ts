@@ -160,12 +160,9 @@ t.test('a member may be replaced only if nothing relies on it', async (t) => {
     matches(t, reasonsNotToReplace(membersOf(scene), name).join('\n'), expected)
 })
 
-t.test('the links of an older release give the members', async (t) => {
-  const links = [{ id: 'b', name: 'm2', urls: ['http://m2:2380'] }, { id: 'not hex' }]
-  t.same(membersInJournal(parseJournalResponse({ id: 'a', name: 'm1', links })), [
-    { id: 'a', name: 'm1', peerUrls: [], clientUrls: [], isLearner: false },
-    { id: 'b', name: 'm2', peerUrls: ['http://m2:2380'], clientUrls: [], isLearner: false },
-  ])
+t.test('a journal gives the members with a valid ID, and none while its member starts', async (t) => {
+  const member = { id: 'b', name: 'm2', peerUrls: ['http://m2:2380'], clientUrls: [], isLearner: true }
+  t.same(membersInJournal(parseJournalResponse({ members: [member, { id: 'not hex' }] })), [member])
   t.same(membersInJournal(parseJournalResponse({ id: 'a', name: 'm1' })), [])
 })
 

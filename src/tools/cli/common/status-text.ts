@@ -117,9 +117,7 @@ export const statusText = (state: ClusterState, terminal: Terminal): string => {
   // etcd and older releases do not track archivers. With only such members, the state of the backup is unknown.
   if (members.some(({ backup }) => backup !== undefined)) section('Backup', lines(backupLines(members)))
   section('Cluster version', lines(heldText(state)))
-  const waits = members.flatMap((member) =>
-    member.waits.filter(isShown).map((wait) => ({ ...wait, who: titleOf(member) })),
-  )
+  const waits = members.flatMap((member) => member.waits.map((wait) => ({ ...wait, who: titleOf(member) })))
   section(
     'Waiting',
     waits.map(({ who, task, why, since }) =>
@@ -127,7 +125,7 @@ export const statusText = (state: ClusterState, terminal: Terminal): string => {
     ),
   )
   const steps = members
-    .flatMap((member) => member.steps.filter(isShown).map((step) => ({ ...step, who: titleOf(member) })))
+    .flatMap((member) => member.steps.map((step) => ({ ...step, who: titleOf(member) })))
     .sort((a, b) => Date.parse(a.time) - Date.parse(b.time))
     .slice(-STEPS_SHOWN)
   section(
@@ -140,8 +138,6 @@ export const statusText = (state: ClusterState, terminal: Terminal): string => {
   )
   return parts.join('\n')
 }
-
-const isShown = ({ isAlias }: HistoryStep | HistoryWait): boolean => isAlias !== true
 
 const titleOf = ({ name, id, endpoint }: MemberState): string => name || id || endpoint
 

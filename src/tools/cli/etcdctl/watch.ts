@@ -97,9 +97,8 @@ function keysOfVariables(): string[] {
 function partsOf(flags: FlagValues, args: readonly string[]): { keys: readonly string[]; program: string[] } {
   const { dashAt } = flags
   const variables = keysOfVariables()
-  // Unless run as etcdctl, words after `--` count as the key and range end if they can be those, and not as a program.
-  const keysMax = flags.isOn('prefix') ? 1 : 2
-  const hasOnlyKeys = !IS_ETCDCTL && variables.length === 0 && (dashAt === 0 || args.length <= keysMax)
+  // Unless run as etcdctl, `watch -- KEY` names a key, which may start with `-`. A program needs a key before it.
+  const hasOnlyKeys = !IS_ETCDCTL && variables.length === 0 && dashAt === 0
   const at = dashAt === undefined || hasOnlyKeys ? args.length : dashAt
   if (dashAt === args.length && (IS_ETCDCTL || args.length === 0))
     throw badArguments('bad number of arguments (found separator --, but no commands)')
