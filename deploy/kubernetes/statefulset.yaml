@@ -12,6 +12,7 @@ spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: etcd
+      quorate/cluster: etcd
 
 ---
 # Source: quorate/templates/access.yaml
@@ -93,6 +94,7 @@ spec:
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: etcd
+    quorate/cluster: etcd
   ports:
     - { name: client, port: 2379 }
     - { name: peer, port: 2380 }
@@ -111,6 +113,7 @@ spec:
   type: ClusterIP
   selector:
     app.kubernetes.io/name: etcd
+    quorate/cluster: etcd
   ports:
     - { name: client, port: 2379 }
 
@@ -127,7 +130,7 @@ metadata:
   annotations:
     quorate/chart: quorate
     quorate/members: "3"
-    quorate/pod-template: "c9d9885a2f8ee85e4c37c7d10e6a1bb23baff22d125af50ada64931e1f57edee"
+    quorate/pod-template: "eed0e460ef9eea08f8f1b01ae2f8114e14e5ec44f64b60a712687ee331cf9f81"
 spec:
   serviceName: etcd
   replicas: 3

@@ -13,9 +13,6 @@ forceNewClusterFrom: ''
 forceNewClusterId: ''
 # Refuses upgrades that would cost the quorum, the data or the password. false skips these checks.
 upgradeChecks: true
-# Selects only pods with the label quorate/cluster. Helm does so by itself once all members have it.
-# With helm template or Argo CD set it for a new cluster, or when all pods of a chart before 0.3.0 are replaced.
-exclusiveSelectors: false
 
 # A parent chart sets these for all its dependencies.
 global:

@@ -185,8 +185,9 @@ t.test('members get the witness, and one set of credentials for it and for resto
   t.end()
 })
 
-t.test('exclusiveSelectors reaches every selector but that of the StatefulSet', { skip }, (t) => {
-  const values = { exclusiveSelectors: true, networkPolicy: { enabled: true } }
+t.test('every selector but that of the StatefulSet has both labels', { skip }, (t) => {
+  // The values of 0.11.0 have this key.
+  const values = { exclusiveSelectors: false, networkPolicy: { enabled: true } }
   const all = parseManifests(t, template(values).stdout)
   const specOf = (wanted: string): object[] => all.filter(({ kind }) => kind === wanted).map(({ spec }) => spec)
   const matchLabels = { 'quorate/cluster': /^etcd$/ }

@@ -1,25 +1,18 @@
-// Upgrades of earlier releases to the Helm chart, and the chart as a dependency, on a real Kubernetes.
+// Upgrades from the last release to the Helm chart, and the chart as a dependency, on a real Kubernetes.
 //
 // Runs: nightly, alone
 // Needs: kubernetes node, helm, moto_server, etcdctl 3.7, openssl
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import t from 'tap'
-import { containing } from '#support/match.js'
-import { example } from '../../docs/examples.js'
 import { CHART, unpackChart, writeParentChart } from '../deploy/helm.js'
 import { mustFindTool, repositoryRoot } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 import { buildToPack, cannotBuild } from '../../integration/upgrade/build-release.js'
+import { LAST_RELEASE } from '../../integration/upgrade/releases.js'
 import { KubernetesNode } from './node.js'
 import { Release, startWriting } from './release.js'
 
-/** Release that running clusters have. */
-const RELEASE = 'aa2450f'
-/** First release with a chart. */
-const CHART_RELEASE = '235b9f2'
-/** Last release whose revisions hold the secrets. */
-const SECRETS_RELEASE = '4626e09'
 const SECURE = { auth: { rbac: { create: true }, client: { secureTransport: true }, peer: { secureTransport: true } } }
 const ROLLOUT = ['--timeout=240s']
 
@@ -27,62 +20,48 @@ const workbench = new Workbench(t)
 const node = await KubernetesNode.start(workbench)
 await node.addVolumes(10)
 
-/** Adds the image of a release, with its commit as the tag. */
-const addImage = async (commit: string): Promise<string> => {
-  const name = `registry.example/quorate:${commit}`
+const skip = cannotBuild(LAST_RELEASE)
+const IMAGE = `registry.example/quorate:${LAST_RELEASE}`
+if (skip === false) {
   const directory = workbench.directory()
-  buildToPack(commit, directory)
-  await node.addImage(name, directory)
-  return name
+  buildToPack(LAST_RELEASE, directory)
+  await node.addImage(IMAGE, directory)
 }
 
-/** Installs the chart and the image of a release. Without client certificates, the server's settings name no CA. */
-const installReleased = async (commit: string): Promise<Release> => {
-  await addImage(commit)
-  const values = { ...SECURE, image: { tag: commit } }
-  const release = await Release.prepare(node, `chart-${commit}`, workbench.directory(), values)
-  await release.sh(`helm install etcd ${unpackChart(commit, workbench.directory())} -f values.yaml`)
-  await release.rollout()
-  return release
-}
-
-t.test(
-  'members of an earlier release continue with the current manifest, and with the chart',
-  { skip: cannotBuild(RELEASE) },
-  async (t) => {
-    const image = await addImage(RELEASE)
-    const file = ['show', `${RELEASE}:deploy/kubernetes/statefulset.yaml`]
-    const before = spawnSync('git', file, { cwd: repositoryRoot, encoding: 'utf8' }).stdout
-    await node.kubectl('create', 'namespace', 'old')
-    await node.apply('old', before.replace(/image: .*/, `image: ${image}`))
-    const rollout = (): Promise<string> =>
-      node.kubectl('rollout', 'status', 'statefulset/etcd', '-n', 'old', ...ROLLOUT)
-    await rollout()
-    const writing = await startWriting(t, node, { endpoints: 'http://etcd-client.old:2379' })
-    await node.kubectl('apply', '-n', 'old', '-f', join(repositoryRoot, 'deploy/kubernetes/statefulset.yaml'))
-    await rollout()
-    await node.run(
-      mustFindTool('helm'),
-      'upgrade',
-      '--install',
-      'etcd',
-      CHART,
-      '-n',
-      'old',
-      '--take-ownership',
-      '--force-conflicts',
-    )
-    await rollout()
-    await writing.done()
-    await node.kubectl('delete', 'namespace', 'old', '--wait=false')
-  },
-)
+t.test('members of the last release continue with the current manifest, and with the chart', { skip }, async (t) => {
+  const file = ['show', `${LAST_RELEASE}:deploy/kubernetes/statefulset.yaml`]
+  const before = spawnSync('git', file, { cwd: repositoryRoot, encoding: 'utf8' }).stdout
+  await node.kubectl('create', 'namespace', 'old')
+  await node.apply('old', before.replace(/image: .*/, `image: ${IMAGE}`))
+  const rollout = (): Promise<string> => node.kubectl('rollout', 'status', 'statefulset/etcd', '-n', 'old', ...ROLLOUT)
+  await rollout()
+  const writing = await startWriting(t, node, { endpoints: 'http://etcd-client.old:2379' })
+  await node.kubectl('apply', '-n', 'old', '-f', join(repositoryRoot, 'deploy/kubernetes/statefulset.yaml'))
+  await rollout()
+  await node.run(
+    mustFindTool('helm'),
+    'upgrade',
+    '--install',
+    'etcd',
+    CHART,
+    '-n',
+    'old',
+    '--take-ownership',
+    '--force-conflicts',
+  )
+  await rollout()
+  await writing.done()
+  await node.kubectl('delete', 'namespace', 'old', '--wait=false')
+})
 
 t.test(
   'an installation of the released chart keeps password, CA and data: upgraded, uninstalled, installed again',
-  { skip: cannotBuild(CHART_RELEASE) },
+  { skip },
   async (t) => {
-    const release = await installReleased(CHART_RELEASE)
+    const values = { ...SECURE, image: { tag: LAST_RELEASE } }
+    const release = await Release.prepare(node, `chart-${LAST_RELEASE}`, workbench.directory(), values)
+    await release.sh(`helm install etcd ${unpackChart(LAST_RELEASE, workbench.directory())} -f values.yaml`)
+    await release.rollout()
     const before = await release.secrets()
     const writing = await startWriting(t, node, await release.connection())
     await release.upgrade('--set image.tag=')
@@ -96,29 +75,6 @@ t.test(
     await release.rollout()
     t.same(await release.secrets(), before)
     t.equal(await release.etcdctl('get ledger/0 --print-value-only'), 'ledger/0')
-    await release.remove()
-  },
-)
-
-t.test(
-  'a rollback to a released chart keeps password, CA and data',
-  { skip: cannotBuild(SECRETS_RELEASE) },
-  async (t) => {
-    const release = await installReleased(SECRETS_RELEASE)
-    await release.step(t, 'upgrades and rolls back', async (t) => {
-      const before = await release.secrets()
-      const writing = await startWriting(t, node, await release.connection())
-      await release.upgrade('--set image.tag=')
-      await release.rollout()
-      await release.sh(example('docs/operating/kubernetes.md', 'helm rollback'))
-      await writing.done()
-      t.match(
-        await release.sh("kubectl get pod etcd-0 -o jsonpath='{.spec.containers[0].image}'"),
-        containing(SECRETS_RELEASE),
-      )
-      t.same(await release.secrets(), before)
-      t.match(await release.until('kubectl exec etcd-0 -- quorate status'), /\bhealthy/)
-    })
     await release.remove()
   },
 )

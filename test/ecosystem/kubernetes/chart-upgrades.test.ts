@@ -4,15 +4,18 @@
 // Runs: nightly, alone
 // Needs: kube-apiserver, helm
 import t, { type Test } from 'tap'
+import { parse } from 'yaml'
 import { matches } from '#support/match.js'
 import { CertificateLab } from '#support/net/tls/certificates.js'
 import { CHART, type HelmResult, helm, unpackChart, writeParentChart } from '../deploy/helm.js'
 import { missing } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 import { cannotBuild } from '../../integration/upgrade/build-release.js'
+import { LAST_RELEASE } from '../../integration/upgrade/releases.js'
 import { ApiServer } from './api-server.js'
 
-const RELEASE = '235b9f2'
+/** Commit of chart 0.1.0, whose secrets have no policy, and one of a chart that adds it. */
+const [FIRST_CHART, RESCUING_CHART] = ['235b9f2', '4f8bb63']
 const SECURE = { auth: { rbac: { create: true }, client: { secureTransport: true }, peer: { secureTransport: true } } }
 
 interface StatefulSet {
@@ -215,73 +218,51 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
     must(`${upgrade} --set=replicaCount=1`)
   })
 
-  const registries = {
-    [RELEASE]: 'own.example',
-    '4626e09': 'global.example',
-    e527203: 'global.example',
-    '21e29be': 'global.example',
-    '005eb34': 'global.example',
-    '548f22e': 'global.example',
-    '73187ea': 'global.example',
-    c59803a: 'global.example',
-    '407f43d': 'global.example',
-    dc5b8fd: 'global.example',
-  }
-  for (const [commit, registry] of Object.entries(registries)) {
-    await t.test(`the values of ${commit} give the same image`, { skip: cannotBuild(commit) }, async (t) => {
-      const { must, set, sets } = await namespace(t, `image-${commit}`)
-      const values = { global: { imageRegistry: 'global.example' }, image: { registry: 'own.example', tag: 'a' } }
-      const image = async (): Promise<string | undefined> => (await set()).spec.template.spec.containers[0]?.image
-      must(`install etcd ${unpackChart(commit, workbench.directory())}`, values)
-      t.equal(await image(), `${registry}/quorate:a`)
-      must(`upgrade etcd ${CHART}`, values)
-      t.equal(await image(), `${registry}/quorate:a`)
-      await api.call('DELETE', `${sets}/etcd`)
-      must(upgrade)
-      t.equal(await image(), `${registry}/quorate:a`, 'also in a new StatefulSet, as after growing the volumes')
-      must(`${upgrade} --set=global.imageRegistry=new.example`)
-      t.equal(await image(), 'new.example/quorate:a')
-    })
-  }
+  await t.test('upgrades the chart of the last release', { skip: cannotBuild(LAST_RELEASE) }, async (t) => {
+    const { must, set, secrets, pods, core } = await namespace(t, 'released')
+    const values = { ...SECURE, global: { imageRegistry: 'global.example' }, image: { tag: 'a' } }
+    must(`install etcd ${unpackChart(LAST_RELEASE, workbench.directory())}`, values)
+    await pods([true, true, true])
+    const [before, { labels }] = [await secrets(), (await set()).spec.template.metadata]
+    must(upgrade)
+    t.equal((await set()).spec.template.spec.containers[0]?.image, 'global.example/quorate:a')
+    const { selector } = (await api.call<{ spec: { selector: object } }>('GET', `${core}/services/etcd`)).body.spec
+    matches(t, labels, selector, 'the old pods keep their names')
+    must('uninstall etcd')
+    t.same(await secrets(), before)
+  })
 
-  await t.test('upgrades the released chart, also as a subchart', { skip: cannotBuild(RELEASE) }, async (t) => {
-    const released = unpackChart(RELEASE, workbench.directory())
-    const alone = await namespace(t, 'released')
-    alone.must(`install etcd ${released} --set=replicaCount=5`, { ...SECURE, backup: { to: 's3://backups/etcd' } })
-    const before = await alone.secrets()
-    alone.refuses(`${upgrade} --set=replicaCount=3`, /upgrade with replicaCount=5 first/)
-    // The values of the old chart lack all new ones.
-    alone.must(upgrade)
-    matches(t, (await alone.set()).spec.template, { spec: { securityContext: { runAsUser: 1000, fsGroup: 1000 } } })
-    alone.must('uninstall etcd')
-    t.same(await alone.secrets(), before)
-
-    const given = await namespace(t, 'given')
-    given.must(`install etcd ${released}`, SECURE)
-    await given.pods([true, true, true])
-    const secrets = await given.secrets()
-    const selector = async (): Promise<string[]> =>
-      Object.keys(
-        (await api.call<{ spec: { selector: object } }>('GET', `${given.core}/services/etcd`)).body.spec.selector,
+  const skip = cannotBuild(FIRST_CHART) || cannotBuild(RESCUING_CHART)
+  await t.test(
+    'refuses chart 0.1.0, whose secrets Helm would delete, until 0.11.0 has kept them',
+    { skip },
+    async (t) => {
+      const [first, rescuing] = [FIRST_CHART, RESCUING_CHART].map((commit) =>
+        unpackChart(commit, workbench.directory()),
       )
-    const existing =
-      'auth.rbac.existingSecret=etcd,auth.client.existingSecret=etcd-tls,auth.peer.existingSecret=etcd-tls'
-    for (let i = 0; i < 2; i++) given.must(`${upgrade} --set=${existing},global.defaultStorageClass=fast`)
-    t.same(await given.secrets(), secrets)
-    t.same(await selector(), ['app.kubernetes.io/name'], 'the old pods keep their names')
-    await given.pods([true, true, true])
-    given.must(upgrade)
-    t.same(await selector(), ['app.kubernetes.io/name', 'quorate/cluster'])
-    given.must('rollback etcd 1')
-    t.same([await given.secrets(), await selector()], [secrets, ['app.kubernetes.io/name']])
+      const { must, refuses, secrets } = await namespace(t, 'first')
+      must(`install etcd ${first}`, SECURE)
+      const before = await secrets()
+      refuses(`${upgrade} --set=upgradeChecks=false`, /upgrade to chart 0\.11\.0 first/)
+      must(`upgrade etcd ${rescuing} --reuse-values`)
+      // The values of the first chart lack all later ones.
+      must(upgrade)
+      t.same(await secrets(), before)
 
-    const parent = await namespace(t, 'parent')
-    parent.must(`install etcd ${writeParentChart(workbench.directory(), released, false)}`)
-    const chart = writeParentChart(workbench.directory(), CHART, false)
-    for (const count of [3, 5]) {
-      parent.must(`upgrade etcd ${chart} --set=quorate.replicaCount=${count}`)
+      // Its subchart has the bare name of the release, which names the volumes.
+      const parent = await namespace(t, 'parent')
+      for (const chart of [first, rescuing, CHART])
+        parent.must(`upgrade --install etcd ${writeParentChart(workbench.directory(), chart, false)}`)
       const { body } = await api.call<{ items: object[] }>('GET', parent.sets)
-      matches(t, body.items, [{ metadata: { name: /^etcd$/ }, spec: { replicas: count } }])
-    }
+      matches(t, body.items, [{ metadata: { name: /^etcd$/ } }])
+    },
+  )
+
+  await t.test('takes over a StatefulSet that Helm has not created', async (t) => {
+    const { must, sets, set } = await namespace(t, 'manifest')
+    const manifest = parse(must(`template etcd ${CHART} --show-only=templates/statefulset.yaml`)) as object
+    await api.call('POST', sets, { ...manifest, metadata: { name: 'etcd' } })
+    must(`upgrade --install etcd ${CHART} --take-ownership`)
+    matches(t, await set(), { metadata: { annotations: { 'meta.helm.sh/release-name': 'etcd' } } })
   })
 })

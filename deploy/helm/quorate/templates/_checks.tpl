@@ -2,6 +2,11 @@
 {{- define "quorate.checkValues" -}}
 {{- $name := include "quorate.name" . }}
 {{- $isStopped := eq (int .Values.replicaCount) 0 }}
+{{- /* Chart 0.1.0 gave its secrets no policy, and no template names them now. Its StatefulSet lacks quorate/chart. */}}
+{{- $annotations := (.quorate.live.metadata).annotations | default dict }}
+{{- if and (eq (get $annotations "meta.helm.sh/release-name") .Release.Name) (not (hasKey $annotations "quorate/chart")) }}
+{{- fail "this release has chart 0.1.0 or another project's chart, and Helm would delete its secrets, such as the CA and the password of root. From chart 0.1.0, upgrade to chart 0.11.0 first" }}
+{{- end }}
 {{- if gt (len $name) 52 }}
 {{- fail (printf "the name %s is longer than the 52 characters that a StatefulSet may have: set fullnameOverride" $name) }}
 {{- end }}

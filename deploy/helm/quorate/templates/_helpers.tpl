@@ -49,20 +49,10 @@ Queries Kubernetes once, and stores in .quorate:
 app.kubernetes.io/name: {{ include "quorate.name" . }}
 {{- end }}
 
+{{/* Labels of all objects. The Services, the disruption budget and the network policy select the members by both. */}}
 {{- define "quorate.labels" -}}
 {{ include "quorate.nameLabel" . }}
 quorate/cluster: {{ include "quorate.name" . }}
-{{- end }}
-
-{{/* Selects the members: by both labels once all pods have them. A member that its service does not select has no name. */}}
-{{- define "quorate.selector" -}}
-{{- $name := include "quorate.name" . }}
-{{- $isLabelled := .quorate.isOnline }}
-{{- $pods := list }}
-{{- with .quorate.live.spec }}{{ if .replicas }}{{ $pods = list .template }}{{ end }}{{ end }}
-{{- range until 7 }}{{ $pods = append $pods (lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $name .)) }}{{ end }}
-{{- range compact $pods }}{{ if not (hasKey (.metadata.labels | default dict) "quorate/cluster") }}{{ $isLabelled = false }}{{ end }}{{ end }}
-{{- include (or $isLabelled .Values.exclusiveSelectors | empty | ternary "quorate.nameLabel" "quorate.labels") . }}
 {{- end }}
 
 {{/* Class of the claims: empty for the cluster's default, and - for none. A global class does not change a StatefulSet. */}}
@@ -108,21 +98,8 @@ annotations:
 {{- end }}
 {{- end }}
 
-{{/* Not empty if global.imageRegistry must not apply. The chart of 235b9f2 ignored it, so the clusters of that chart
-keep their registry until the value changes. The bootstrap ConfigMap records it for later upgrades. */}}
-{{- define "quorate.ignoredRegistry" -}}
-{{- $name := include "quorate.name" . }}
-{{- with (.Values.global).imageRegistry }}
-{{- $ignored := get ((lookup "v1" "ConfigMap" $.Release.Namespace (printf "%s-bootstrap" $name)).data | default dict) "ignored-registry" }}
-{{- $annotations := ($.quorate.live.metadata).annotations | default dict }}
-{{- if and (hasKey $annotations "meta.helm.sh/release-name") (not (hasKey $annotations "quorate/chart")) }}{{ $ignored = . }}{{ end }}
-{{- if eq . $ignored }}{{ . }}{{ end }}
-{{- end }}
-{{- end }}
-
 {{- define "quorate.image" -}}
-{{- $global := include "quorate.ignoredRegistry" . | empty | ternary (.Values.global).imageRegistry "" }}
-{{- with $global | default .Values.image.registry }}{{ . }}/{{ end }}
+{{- with (.Values.global).imageRegistry | default .Values.image.registry }}{{ . }}/{{ end }}
 {{- with .Values.image }}{{ .repository }}{{ if .digest }}@{{ .digest }}{{ else }}:{{ .tag | default $.Chart.AppVersion }}{{ end }}{{ end }}
 {{- end }}
 

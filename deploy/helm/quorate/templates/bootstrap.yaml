@@ -7,6 +7,3 @@ metadata:
   labels: {{- include "quorate.labels" . | nindent 4 }}
 data:
   initial-members: {{ min (.Values.replicaCount | default 3) 3 | quote }}
-  {{- with include "quorate.ignoredRegistry" . }}
-  ignored-registry: {{ quote . }}
-  {{- end }}

@@ -7,5 +7,5 @@ metadata:
 spec:
   maxUnavailable: {{ .Values.pdb.maxUnavailable }}
   selector:
-    matchLabels: {{- include "quorate.selector" . | nindent 6 }}
+    matchLabels: {{- include "quorate.labels" . | nindent 6 }}
 {{- end }}

@@ -8,7 +8,7 @@ metadata:
   labels: {{- include "quorate.labels" . | nindent 4 }}
 spec:
   podSelector: &members
-    matchLabels: {{- include "quorate.selector" . | nindent 6 }}
+    matchLabels: {{- include "quorate.labels" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
     - ports: [{ port: 2380 }]

@@ -7,7 +7,7 @@ spec:
   # Headless: gives each member a DNS name even before it is ready, so that the members can find each other.
   clusterIP: None
   publishNotReadyAddresses: true
-  selector: {{- include "quorate.selector" . | nindent 4 }}
+  selector: {{- include "quorate.labels" . | nindent 4 }}
   ports:
     - { name: client, port: 2379 }
     - { name: peer, port: 2380 }
@@ -24,6 +24,6 @@ metadata:
   {{- end }}
 spec:
   type: {{ (.Values.service).type | default "ClusterIP" }}
-  selector: {{- include "quorate.selector" . | nindent 4 }}
+  selector: {{- include "quorate.labels" . | nindent 4 }}
   ports:
     - { name: client, port: 2379 }
