@@ -9,7 +9,7 @@ export const SAMPLES_DIRECTORY = join(repositoryRoot, 'test/integration/upgrade/
 /** An archive that is not sparse has 128 MB of preallocated log. */
 const ARCHIVE_BYTES_MAX = 8 * 2 ** 20
 
-/** Returns the data directory. */
+/** Returns the data directory, if the sample has only one. */
 export function unpack(file: string, directory: string): string {
   const input = brotliDecompressSync(readFileSync(join(SAMPLES_DIRECTORY, file)))
   if (input.length > ARCHIVE_BYTES_MAX) throw new Error(`${file} is not sparse; see releases.ts`)
