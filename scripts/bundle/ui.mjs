@@ -38,19 +38,6 @@ const withoutNode = (standIns) => ({
     ),
 })
 
-/** Released names of pages that have moved since: old name -> path below docs/. */
-const FORMER_NAMES = {
-  operating: 'operating/cluster.md',
-  chaos: 'internals/testing.md',
-  simulation: 'internals/testing.md',
-  raft: 'internals/consensus.md',
-  'data-directory': 'internals/storage.md',
-  design: 'README.md',
-}
-
-/** Released names of pages that are now sections of another. Each serves a link, since a copy would be large. */
-const MERGED_NAMES = {"limits": ["corner-cases"], "archive": ["0017-continuous-backup"], "storage": ["0003-log-and-store", "0006-store-format", "0021-encryption-at-rest", "0025-full-disk"], "consensus": ["0026-own-writes", "0028-failover"], "membership": ["0018-member-replacement", "0020-automatic-bootstrap", "0023-start-up"], "snapshots-and-import": ["0010-snapshot-transfer-and-import", "0013-bbolt-files", "0019-mixed-cluster-version", "0024-etcd-database-file"], "transport": ["0002-generated-codecs", "0008-http2-server", "0009-links-between-members"], "packaging": ["0015-one-bundled-program", "0027-one-executable"], "runtime": ["0014-memory-and-collections", "0022-bounded-work", "0029-cost-follows-work"]}
-
 /** Returns the name under which a page is served. Names are flat, and a README has that of its directory. */
 function pageName(path) {
   if (path === 'README.md') return 'index'
@@ -65,7 +52,7 @@ function manual(directory) {
   const pictures = all
     .filter((path) => path.endsWith('.png'))
     .map((path) => [`ui/manual/${posix.basename(path)}`, readFileSync(join(directory, path))])
-  const pages = [...paths.map((path) => [pageName(path), path]), ...Object.entries(FORMER_NAMES)]
+  const pages = paths.map((path) => [pageName(path), path])
   const rendered = pages.map(([name, path]) => {
     const other = pages.find((page) => page[0] === name && page[1] !== path)
     if (other !== undefined) throw new Error(`docs/${path} and docs/${other[1]} would both be served as ${name}`)
@@ -73,11 +60,7 @@ function manual(directory) {
     const title = /^# (.*)/.exec(text)?.[1].replaceAll('`', '') ?? name
     return [`ui/manual/${name}.html`, pageOf(title, new Marked({ renderer: renderer(path, paths) }).parse(text))]
   })
-  const links = Object.entries(MERGED_NAMES).flatMap(([page, names]) => {
-    const html = pageOf('Moved', `<p>This text is now part of <a href="${page}">${page}</a>.</p>`)
-    return names.map((name) => [`ui/manual/${name}.html`, html])
-  })
-  return [...rendered, ...links, ...pictures]
+  return [...rendered, ...pictures]
 }
 
 /** Renderer for the page at `path`. Headings get GitHub's anchors. A link to a file that is not served becomes text. */

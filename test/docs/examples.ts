@@ -17,7 +17,7 @@ const FENCED = /^( *)```(\w*)\n(.*?)^\1```$/gms
 
 const readPage = (page: string): string => readFileSync(join(repositoryRoot, page), 'utf8')
 
-/** `content` may be that of an earlier version. */
+/** `content` may be a part of the page. */
 export const examplesIn = (page: string, content = readPage(page)): Example[] =>
   [...content.matchAll(FENCED)].map(({ index, 1: indent = '', 2: language = '', 3: text = '' }) => ({
     page,

@@ -10,10 +10,6 @@ import { type Page, isRelative, parsePage } from './markdown.js'
 const DIRECTORIES = ['.github', 'bench', 'bin', 'deploy', 'docs', 'examples', 'proto', 'scripts', 'src', 'test']
 /** Paths that a documented command creates. */
 const CREATED = /^deploy\/certificates(\/|$)/
-/** Names below /ui/manual/ that releases have served. */
-const RELEASED_NAMES = `architecture audit autopilot backup bench chaos client compatibility containers embedding
-encryption from-etcd3 kubernetes limits lost-majority migration monitoring operating proxy replicas snapshots
-corner-cases 0002-generated-codecs 0029-cost-follows-work`
 
 const read = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8')
 const exists = (path: string): boolean => existsSync(join(repositoryRoot, path))
@@ -90,13 +86,13 @@ t.test('pages that sources, scripts and deployment files name exist', async (t) 
   t.same(missing, [])
 })
 
-t.test('the served manual has every page, every released name, and no dead link', async (t) => {
+t.test('the served manual has every page, and no dead link', async (t) => {
   const served = new Map(filesBelow('bundle/ui/manual').map((path) => [posix.basename(path, '.html'), read(path)]))
   const names = [...pages.keys()]
     .filter((path) => path.startsWith('docs/') && !path.endsWith('/README.md'))
     .map((path) => posix.basename(path, '.md'))
   t.same(
-    [...RELEASED_NAMES.split(/\s/), 'index', 'design', ...names].filter((name) => !served.has(name)),
+    ['index', ...names].filter((name) => !served.has(name)),
     [],
   )
   const dead = [...served].flatMap(([name, html]) =>

@@ -114,7 +114,8 @@ t.test('values for files, flags and network reach their objects', { skip }, (t) 
     spec: { type: 'LoadBalancer' },
   })
   const pods = (matchLabels: object): object => ({ podSelector: { matchLabels } })
-  const [members, archiver] = ['etcd', 'etcd-backup'].map((name) => pods({ 'app.kubernetes.io/name': name }))
+  const members = pods({ 'app.kubernetes.io/name': 'etcd', 'quorate/cluster': 'etcd' })
+  const archiver = pods({ 'app.kubernetes.io/name': 'etcd-backup' })
   const team = { namespaceSelector: { matchLabels: { team: 'a' } }, ...pods({}) }
   t.same(named('NetworkPolicy', 'etcd').spec, {
     ...members,
@@ -349,8 +350,8 @@ t.test('values.schema.json knows every value of values.yaml, and no other', (t) 
       .split('.')
       .slice(1)
       .reduce<unknown>((inner, name) => (inner as Record<string, unknown> | undefined)?.[name], values)
-  // Only a parent chart sets `enabled`. A group is the issuer's default.
+  // Only a parent chart sets `enabled`. A group is the issuer's default. The values of 0.11.0 have the last one.
   const without = namesOf(values, schema).filter((path) => valueAt(path) === undefined)
-  t.same(without, ['.certManager.issuerRef.group', '.enabled'])
+  t.same(without, ['.certManager.issuerRef.group', '.enabled', '.exclusiveSelectors'])
   t.end()
 })
