@@ -2,7 +2,7 @@
 // Also reads the other pages that need no login: /health and /metrics.
 
 import { type ProblemsAndBackup, parseJournal } from '../../../api/status/index.js'
-import type { Build } from '../../../base/index.js'
+import { type Build, isHexId, parseFields } from '../../../base/index.js'
 import type { ClientTls } from '../../../client/index.js'
 import type { CertificatesBody, EventHistoryBody, LinksBody } from '../../../server/index.js'
 import { getFromMember } from '../../../net/index.js'
@@ -36,14 +36,14 @@ export async function healthAt(
   timeoutMs: number,
 ): Promise<{ readonly isHealthy: boolean; readonly reason: string }> {
   const response = await getAt(endpoint, '/health?exclude=NOSPACE&exclude=CORRUPT', tls, timeoutMs)
-  const { health, reason } = recordOf(jsonOf(response?.body ?? ''))
+  const { health, reason } = parseFields(response?.body ?? '')
   return { isHealthy: health === 'true', reason: stringIn(reason) }
 }
 
 /** Returns the version of etcd that a server reports without a login; empty if it gives none. Never rejects. */
 export async function versionAt(endpoint: string, tls: ClientTls | undefined, timeoutMs: number): Promise<string> {
   const response = await getAt(endpoint, '/version', tls, timeoutMs)
-  return stringIn(recordOf(jsonOf(response?.body ?? ''))['etcdserver'])
+  return stringIn(parseFields(response?.body ?? '')['etcdserver'])
 }
 
 /** Returns the match index of each member, if the leader with this ID reports them at one of `urls`. Never rejects. */
@@ -88,8 +88,6 @@ export const parseJournalResponse = (value: unknown): JournalResponse => parseJo
 
 /** Returns the members that a /quorate/journal response names. */
 export const membersInJournal = ({ members = [] }: JournalResponse): readonly ReportedMember[] =>
-  members.filter(({ id }) => /^[0-9a-f]{1,16}$/.test(id))
+  members.filter(({ id }) => isHexId(id))
 
-const recordOf = (value: unknown): Readonly<Record<string, unknown>> =>
-  typeof value === 'object' && value !== null ? (value as Readonly<Record<string, unknown>>) : {}
 const stringIn = (value: unknown): string => (typeof value === 'string' ? sanitizeForTerminal(value) : '')
