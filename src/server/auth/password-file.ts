@@ -1,6 +1,6 @@
 // Reads --quorate-root-password-file.
 
-import { decodeTextFile } from '../../base/index.js'
+import { decodeStrictly, linesOf } from '../../base/index.js'
 import { PASSWORD_BYTES_MAX } from '../../core/auth/index.js'
 import type { FileSystem } from '../../env/index.js'
 import { StartFailed } from '../start-failed.js'
@@ -28,15 +28,18 @@ export async function readRootPassword(fs: Pick<FileSystem, 'readOperatorFile'>,
     .toString()
     .replace(/\r?\n$/, '')
   if (released === '') throw refused(new Error(`${path} is empty`))
-  const lines = decodeTextFile(bytes).split('\n')
+  const text = decodeStrictly(bytes)
+  const lines = text.ok ? linesOf(text.value) : []
   const password = lines.filter((line) => line.trim() !== '').join('\n')
-  const flaw = flawOf(password)
+  const flaw = text.ok ? flawOf(password) : text.error
   return { password, released, refusal: flaw === undefined ? undefined : refused(new Error(`${path} ${flaw}`)) }
 }
 
 function flawOf(password: string): string | undefined {
   if (password === '') return 'is empty'
-  if (/[^\P{Cc}\t\n]|\ufffd/u.test(password)) return 'has control characters, or is not in UTF-8 or UTF-16'
+  // UTF-16 of Greek or Cyrillic letters has control characters in place of zeros. U+FFFD is left by a lossy conversion.
+  if (/[^\P{Cc}\t\n]|\ufffd/u.test(password))
+    return 'has control characters or U+FFFD; type the password again, and save it as UTF-8'
   if (password.includes('\n')) return 'has several lines; it must have only the password'
   const sizeBytes = Buffer.byteLength(password)
   return sizeBytes > PASSWORD_BYTES_MAX

@@ -30,7 +30,7 @@ import { keyFileText, testKey } from '#support/storage/encryption.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { missing } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
-import { HARMFUL, HARMLESS, saved } from './saved-forms.js'
+import { HARMFUL, HARMLESS, UNMARKED, saved, withLatin1Comment } from './saved-forms.js'
 
 const skip = missingOpenssl
 const lab = new CertificateLab()
@@ -123,11 +123,14 @@ for (const [name, kind] of Object.entries({ ...PEM_KINDS, ...TEXT_KINDS })) {
       const [edit, edited] = isPem ? random.pick(Object.entries(HARMLESS)) : ['', String]
       const { how, bytes } = saved(edited(text), random)
       const { result, said } = await outcomeOf(kind, bytes)
-      // YAML is read as etcd reads it.
-      const isNamed = /configuration|limits/.test(name) && /UTF-16.E$/.test(how) && said.includes('UTF-16 without')
-      if (!isNamed && !isDeepStrictEqual(result, clean.result)) wrong.push(`SEED=${seed}: ${edit}, ${how}: ${said}`)
+      if (!isDeepStrictEqual(result, clean.result)) wrong.push(`SEED=${seed}: ${edit}, ${how}: ${said}`)
     }
     t.same(wrong, [])
+    for (const [how, encode] of Object.entries(UNMARKED))
+      t.match((await outcomeOf(kind, encode(text))).said, containing('UTF-16 without a byte order mark'), how)
+    const commented = await outcomeOf(kind, withLatin1Comment(text))
+    if (isPem) t.same(commented, clean, 'a comment in Latin-1')
+    else t.match(commented.said, containing('is not valid UTF-8 in line 1'), 'a comment in Latin-1')
     for (const [how, edit] of isPem ? Object.entries(HARMFUL) : []) {
       const { result, said } = await outcomeOf(kind, `\n${edit(text)}`)
       t.ok(!isDeepStrictEqual(result, clean.result) && /line 2: /.test(said), `${how}: ${said}`)
@@ -173,11 +176,22 @@ t.test('CAs that cat has joined all count, with a warning that etcd would skip t
   }
 })
 
+t.test('a CA that PowerShell has appended in UTF-16 is named', { skip }, async (t) => {
+  const first = lab.text('ca.crt')
+  const bytes = Buffer.concat([Buffer.from(first), Buffer.from(lab.text('a.crt'), 'utf16le')])
+  const { result, said } = await outcomeOf(PEM_KINDS['CAs']!, bytes)
+  t.same(result, [first])
+  t.match(said, containing(`skipped a PEM block ${PATH} line ${first.split('\n').length}: it has zero bytes`))
+})
+
 t.test('a password that nobody can have meant is named', async (t) => {
   for (const [content, cause] of [
     ['x'.repeat(73), '73 bytes; the limit is 72'],
     ['# root\nsecret\n', 'several lines'],
-    [Buffer.from('s\u00e9cret', 'latin1'), 'not in UTF-8'],
+    [Buffer.from('s\u00e9cret', 'latin1'), `${PATH} is not valid UTF-8 in line 1`],
+    [Buffer.from('secret', 'utf16le'), `${PATH} has zero bytes`],
+    // UTF-16 without a mark, and without a zero byte.
+    [Buffer.from('\u043f\u0430\u0440\u043e\u043b\u044c', 'utf16le'), 'has control characters'],
     ['\ufeff \n\n', 'is empty'],
   ] as const) {
     t.match((await outcomeOf(TEXT_KINDS['password']!, content)).said, containing(cause))
@@ -224,11 +238,17 @@ t.test('credentials for S3', async (t) => {
   const list = async (): Promise<string> =>
     (await quorateCommand(workbench, ['backup', 'list', '--from=s3://bucket/a'], env)).stderr
   const text = '[backup]\naws_access_key_id = mine\naws_secret_access_key = secret\n'
-  for (const bytes of [Buffer.from(`\ufeff${text}`, 'utf16le'), saved(text, seededRandom()).bytes]) {
+  for (const bytes of [
+    Buffer.from(`\ufeff${text}`, 'utf16le'),
+    saved(text, seededRandom()).bytes,
+    withLatin1Comment(text),
+  ]) {
     writeFileSync(PATH, bytes)
     t.match(await list(), /may not list the bucket/)
   }
   t.same([...signers], ['mine'])
+  writeFileSync(PATH, text, 'utf16le')
+  t.match(await list(), containing(`${PATH} has zero bytes`))
   truncateSync(PATH, 2 ** 30)
   t.match(await list(), containing(`read ${PATH}: the file is larger than `))
 })

@@ -23,9 +23,14 @@ const ENCODINGS: Readonly<Record<string, (text: string) => Buffer>> = {
   'UTF-8 with BOM': (text) => Buffer.from(`\ufeff${text}`),
   'UTF-16LE with BOM': (text) => wide(`\ufeff${text}`),
   'UTF-16BE with BOM': (text) => wide(`\ufeff${text}`).swap16(),
-  'UTF-16LE': wide,
-  'UTF-16BE': (text) => wide(text).swap16(),
 }
+
+/** Encodings that only a guess could read. */
+export const UNMARKED: typeof ENCODINGS = { 'UTF-16LE': wide, 'UTF-16BE': (text) => wide(text).swap16() }
+
+/** Saves `text` below a comment, in the code page of Windows. */
+export const withLatin1Comment = (text: string): Buffer =>
+  Buffer.concat([Buffer.from('# Soci\u00e9t\u00e9 M\u00fcller\r\n', 'latin1'), Buffer.from(text)])
 
 /** Keeps what an editor shows of `text`, which has a last line end. */
 export function saved(text: string, { pick }: SeededRandom): Saved {
