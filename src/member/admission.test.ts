@@ -9,9 +9,14 @@ import { storageGuards } from './own-guards.js'
 
 function setup(guards: AdmissionGuards) {
   const metrics = new MetricsRegistry(new Map())
-  const seen = { hurried: 0, why: undefined as string | undefined }
+  const seen = { hurried: 0, why: undefined as string | undefined, code: undefined as string | undefined }
   const store = { hurryCompaction: () => void seen.hurried++ }
-  const admission = new Admission({ guards, store, metrics, eventHistory: { waits: (_, why) => (seen.why = why) } })
+  const admission = new Admission({
+    guards,
+    store,
+    metrics,
+    eventHistory: { waits: (_, why, code) => Object.assign(seen, { why, code: why && code }) },
+  })
   const verdict = (): Status | undefined => {
     const found = admission.check(new etcdserverpb.InternalRaftRequest(), { kind: 'anonymous' })
     return found !== undefined && isUnfinishedCheck(found) ? runStepsToEnd(found) : found
@@ -53,12 +58,19 @@ t.test('a lasting refusal is reported until it ends, and a shortage hurries the 
   const own = storageGuards({ alarms: { has: () => facts.hasAlarm }, throttle, space })
   const { admission, seen, raised } = setup({ ...own, key_index: { isShort: () => facts.isIndexShort } })
   admission.tick()
-  t.same([seen, raised()], [{ hurried: 0, why: undefined }, []])
+  t.same([seen, raised()], [{ hurried: 0, why: undefined, code: undefined }, []])
   facts.hasAlarm = true
   admission.tick()
-  matches(t, [seen, raised()], [{ hurried: 1, why: /disarm/ }, ['quorate_admission_refusing{reason="quota"} 1']])
+  matches(
+    t,
+    [seen, raised()],
+    [{ hurried: 1, why: /disarm/, code: 'no-space' }, ['quorate_admission_refusing{reason="quota"} 1']],
+  )
   Object.assign(facts, { hasAlarm: false, isIndexShort: true })
   space.isShort = true
   admission.tick()
-  t.same([seen, raised()], [{ hurried: 3, why: undefined }, []])
+  t.same([seen, raised()], [{ hurried: 3, why: undefined, code: undefined }, []])
+  const full = setup({ ...own, key_index: { refusal: () => 'any words' } })
+  full.admission.tick()
+  t.equal(full.seen.code, 'no-memory')
 })

@@ -1,7 +1,7 @@
 // Decides whether a client's write is admitted, waits, or is refused. This member decides alone, before it proposes the
-// write. A write meets the following in order (docs/internals/runtime.md has the metrics).
+// write. A write meets the following in order. `quorate_admission_writes_total` counts each under its name.
 //
-// 1. Each limit has a _guard_, which `REASONS` lists. These refuse the write:
+// 1. Each limit has a _guard_. These refuse the write:
 //
 //   quota          the store is at its quota, or NOSPACE is active     gRPC services: etcd checks it before it validates
 //   prefix_limit   a limit of the operator is reached                  `Admission.check`
@@ -17,16 +17,15 @@
 //   disk           the proposals in flight need all free disk space    until they are stored, or space is freed
 //
 // 3. An admitted write of any kind still waits in `Proposer.flush`. These waits concern the member and not one write,
-//    so they have no guard and are not counted:
+//    so they have no guard. A write counts under the first of them that it meets:
 //
-//   no leader      `LeaderTracker.leader`                              until one is known
-//   store behind   `BackendCommitter.overloaded`: too much unflushed   until a batch of the store is written
-//   leader behind  `LeaderPace.isBehind`: its log or store lags        until its disk catches up, or another one leads
-//   Raft refuses   a handover runs, or too much is uncommitted         until that ends, or entries are applied
+//   no_leader      `LeaderTracker.leader`                              until one is known
+//   store_behind   `BackendCommitter.overloaded`: too much unflushed   until a batch of the store is written
+//   leader_behind  `LeaderPace.isBehind`: its log or store lags        until its disk catches up, or another one leads
+//   raft_refused   a handover runs, or too much is uncommitted         until that ends, or entries are applied
 //
 // The request timeout ends every wait.
 
-import { WORDINGS } from '../base/index.js'
 import type { Steps } from '../core/mvcc/index.js'
 import type { Caller, Counter, EventHistory, Gauge, LabelledMetrics, Status } from '../env/index.js'
 import { errors, type etcdserverpb } from '../proto/index.js'
@@ -42,6 +41,10 @@ const REASONS = {
   in_flight: 'wait',
   compaction: 'wait',
   disk: 'wait',
+  no_leader: 'wait',
+  store_behind: 'wait',
+  leader_behind: 'wait',
+  raft_refused: 'wait',
 } as const
 export type AdmissionReason = keyof typeof REASONS
 const ORDER = Object.keys(REASONS) as AdmissionReason[]
@@ -133,9 +136,9 @@ export class Admission {
     return undefined
   }
 
-  /** Counts a write that was not admitted. */
-  count(reason: AdmissionReason): void {
-    this.#counts.get(reason)!.inc()
+  /** Counts writes that were refused, or have to wait. */
+  count(reason: AdmissionReason, writes = 1): void {
+    this.#counts.get(reason)!.inc(writes)
   }
 
   /**
@@ -144,13 +147,14 @@ export class Admission {
    */
   tick(): void {
     let first: string | undefined
+    let firstReason: AdmissionReason | undefined
     for (const [reason, guard] of this.#guards) {
       const refusal = guard.refusal?.()
       this.#refusing.get(reason)?.set(Number(refusal !== undefined))
-      first ??= refusal
+      if (first === undefined) [first, firstReason] = [refusal, reason]
       if (refusal !== undefined || guard.isShort?.() === true) this.#options.store.hurryCompaction()
     }
-    this.#options.eventHistory.waits(WORDINGS.acceptWrites, first)
+    this.#options.eventHistory.waits('accept writes', first, firstReason === 'quota' ? 'no-space' : 'no-memory')
   }
 
   *#checkSteps(request: etcdserverpb.InternalRaftRequest, caller: Caller, pos: number, check: Check): Check {

@@ -4,6 +4,7 @@ import { raftpb } from '../../proto/index.js'
 import { DEFAULT_LIMITS, RawNode } from '../../core/raft/index.js'
 import type { DiskWatch } from './disk-watch.js'
 import { HeartbeatGaps } from './heartbeat-gaps.js'
+import type { LeaderPace } from './leader-pace.js'
 import { RaftDriver } from './raft-driver.js'
 import { LogLines, MemoryLog, SilentNetwork } from '#support/member.js'
 import { HandClock } from '#support/env.js'
@@ -19,7 +20,7 @@ const confState = (): raftpb.ConfState => {
   return state
 }
 
-const follower = (compacted = { index: NO_INDEX, term: NO_TERM }) => {
+const follower = (compacted = { index: NO_INDEX, term: NO_TERM }, pace?: LeaderPace) => {
   const clock = new HandClock()
   const log = new MemoryLog()
   const network = new SilentNetwork<raftpb.Message>()
@@ -50,6 +51,7 @@ const follower = (compacted = { index: NO_INDEX, term: NO_TERM }) => {
     },
   )
   const driver: RaftDriver = new RaftDriver({
+    ...(pace && { pace }),
     node,
     log,
     peers: {
@@ -234,6 +236,18 @@ t.test('sends new entries first, then applies, then sends messages that only ann
   await acknowledge(5)
   t.same(order.slice(0, 2), [`send ${MessageType.MsgApp} 0`, 'apply 5'], 'who is removed is told')
   t.same(fatal, [])
+})
+
+t.test('says why a batch has to wait', async (t) => {
+  let isBehind = false
+  const pace = { isBehind: () => isBehind, release: () => [], writingBytes: 0 }
+  const setup = follower(undefined, pace as unknown as LeaderPace)
+  const { driver } = setup
+  t.equal(driver.propose([Buffer.from('a')]), 'raft_refused', 'without a leader')
+  await elect(setup)
+  t.equal(driver.propose([Buffer.from('a')]), driver.node.term)
+  isBehind = true
+  t.equal(driver.propose([Buffer.from('a')]), 'leader_behind')
 })
 
 t.test('work beyond the time limit of a turn continues in the next one', async (t) => {

@@ -258,8 +258,8 @@ export class RaftDriver {
   }
 
   /**
-   * Like `propose`, for a configuration change. Consensus may replace an accepted change by an empty entry while an
-   * earlier one is not applied.
+   * Like `propose`, for a configuration change; undefined if it is refused. Consensus may replace an accepted change by
+   * an empty entry while an earlier one is not applied.
    */
   proposeConfChange(change: raftpb.ConfChange): Term | undefined {
     return this.#propose(() => this.node.proposeConfChange(change))
@@ -267,11 +267,12 @@ export class RaftDriver {
 
   /**
    * Proposes a batch, and returns the only term in which it can enter the log, or NO_TERM if that is unknown
-   * (`RawNode.proposalTerm`). Returns undefined if the batch is refused, for example because no leader is known, a
-   * leadership transfer is under way, or this leader waits for its disk.
+   * (`RawNode.proposalTerm`). Otherwise returns why the batch has to wait: this leader waits for its disk, or Raft
+   * refuses it, as during a leadership transfer.
    */
-  propose(data: readonly Uint8Array[]): Term | undefined {
-    return this.#pace?.isBehind() === true ? undefined : this.#propose(() => this.node.propose(data))
+  propose(data: readonly Uint8Array[]): Term | 'leader_behind' | 'raft_refused' {
+    if (this.#pace?.isBehind() === true) return 'leader_behind'
+    return this.#propose(() => this.node.propose(data)) ?? 'raft_refused'
   }
 
   #propose(propose: () => ProposalAcceptance): Term | undefined {

@@ -89,6 +89,8 @@ export class PendingProposals {
   #bytes = 0
   #smallBytes = 0
   #lostCount = 0
+  /** Number of proposals that have joined `#unsent` since the last `takeNewlyUnsent`. */
+  #enqueued = 0
 
   /** `nowMs` returns the current time for measuring durations. */
   constructor(options: { timeoutMs: number; countMax: number; bytesMax: number; nowMs: () => number }) {
@@ -166,6 +168,14 @@ export class PendingProposals {
   #enqueue(pending: PendingProposal): void {
     this.#move(pending, 'unsent')
     this.#unsent.push(pending)
+    this.#enqueued++
+  }
+
+  /** Returns the number of unsent proposals that no earlier call has counted. They leave at the head of their queue. */
+  takeNewlyUnsent(): number {
+    const count = Math.min(this.#enqueued, this.#unsent.length)
+    this.#enqueued = 0
+    return count
   }
 
   #move(pending: PendingProposal, to: ProposalStage): void {

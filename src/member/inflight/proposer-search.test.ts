@@ -104,7 +104,7 @@ class Run {
       bytesMax: load.bytesMax,
       overflow: { fits: () => this.#proposer.pending < load.pendingMax } as unknown as ProposerOptions['overflow'],
       admission: { throttles: [['disk', disk]], count: () => undefined },
-      driver: { propose: (batch) => this.#propose(batch) },
+      driver: { propose: (batch) => this.#propose(batch) ?? 'raft_refused' },
       leadership: this.#leadership,
       committer: { overloaded: (resume) => this.#resumes?.add(resume) !== undefined },
       causes: { of: () => errors.timeout },

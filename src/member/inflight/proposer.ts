@@ -99,6 +99,8 @@ export class Proposer {
   readonly #throttles: Admission['throttles']
   /** The reason for which a proposal was last made to wait. */
   #heldBy: AdmissionReason = 'compaction'
+  /** The reason for which the driver last refused a batch. */
+  #refusedBy: AdmissionReason = 'raft_refused'
   /** Count of recently completed proposals, which `tick` decays exponentially. It raises the in-flight limit. */
   #completedLately = 0
   #tickedMs = 0
@@ -255,11 +257,23 @@ export class Proposer {
     if (!this.#waiting.release(this.#admits) && this.#heldBy !== 'in_flight') this.#waiting.releaseFollowing()
     if (!this.#pending.hasUnsent || this.#closed) return
     const { committer, leadership } = this.#options
-    if (leadership.leader === NO_MEMBER || committer.overloaded(this.#resume)) return
-    if (this.#pending.handOver(this.#send, this.#carries)) this.#flushRest()
+    if (leadership.leader === NO_MEMBER) this.#countUnsent('no_leader')
+    else if (committer.overloaded(this.#resume)) this.#countUnsent('store_behind')
+    else if (this.#pending.handOver(this.#send, this.#carries)) this.#flushRest()
+    else this.#countUnsent(this.#refusedBy)
   }
 
-  readonly #send = (batch: readonly Uint8Array[]): Term | undefined => this.#options.driver.propose(batch)
+  /** Counts each write once, however often `flush` finds it waiting. */
+  #countUnsent(reason: AdmissionReason): void {
+    this.#options.admission?.count(reason, this.#pending.takeNewlyUnsent())
+  }
+
+  readonly #send = (batch: readonly Uint8Array[]): Term | undefined => {
+    const outcome = this.#options.driver.propose(batch)
+    if (typeof outcome === 'number') return outcome
+    this.#refusedBy = outcome
+    return undefined
+  }
   /**
    * Reports whether an entry of this size can be sent to the other members. It is checked once there is a leader, not
    * in `submit`, because their size limits may be unknown until then.
