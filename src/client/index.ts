@@ -21,13 +21,9 @@ export {
   etcdErrorFromCode,
   statusOf,
 } from './link/link.js'
+export { type ConnectFailure, causeOf, connectFailuresOf } from './link/causes.js'
 export { addKeyPrefix, addRangePrefix, stripKeyPrefix } from './channel/namespace.js'
 export { withoutListenerLimit, withCombinedSignal } from './link/signals.js'
 export { UserChannel } from './grpc/user-channel.js'
 export { testHookRegistrar } from './test-hooks.js'
-export {
-  NO_HISTORY_POSITION,
-  CLUSTER_RESTORED_MESSAGE,
-  checkNotRestored,
-  historyPositionOf,
-} from './requests/history.js'
+export { NO_HISTORY_POSITION, checkNotRestored, historyPositionOf } from './requests/history.js'

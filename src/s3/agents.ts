@@ -12,6 +12,7 @@ import { proxyFor, withCombinedSignal } from '../client/index.js'
 import { withTcpProbes } from '../host/index.js'
 import { plainAgent, secureAgent } from '../net/index.js'
 import { type ServerVerifyOptions, serverCertificateError, systemCas, deferredVerifyOptions } from '../trust/index.js'
+import { ProxyTunnelFailed } from './errors.js'
 
 /** Returns the agents for HTTP and HTTPS. If `ca` is given, they trust it instead of the system's CAs. */
 export const s3HttpAgents = (
@@ -103,7 +104,9 @@ class TunnelAgent extends HttpsProxyAgent<string> {
       if (statusCode !== 200) refusal = `${statusCode} ${statusText}`
     })
     const problem = (text: string, cause?: unknown): Error =>
-      new Error(`the proxy ${this.proxy.host} opens no way to ${request.getHeader('host')}: ${text}`, { cause })
+      new ProxyTunnelFailed(`the proxy ${this.proxy.host} opens no way to ${request.getHeader('host')}: ${text}`, {
+        cause,
+      })
     const verifyOptions = { ...options, ca: this.#ca } as ServerVerifyOptions
     const socket = await super
       .connect(request, deferredVerifyOptions(verifyOptions) as AgentConnectOpts)

@@ -9,6 +9,9 @@ interface ServiceError {
   readonly $metadata?: { readonly httpStatusCode?: number }
 }
 
+/** The proxy has opened no connection to the store. */
+export class ProxyTunnelFailed extends Error {}
+
 export const hasStatus = (error: unknown, ...statuses: readonly number[]): boolean =>
   statuses.includes((error as ServiceError).$metadata?.httpStatusCode ?? 0)
 
@@ -41,8 +44,8 @@ function adviceOf(error: ServiceError): string {
   return message.includes('unknown authority') ? '; name the file of a private CA in AWS_CA_BUNDLE' : ''
 }
 
-const isPlainStore = ({ message = '' }: ServiceError): boolean =>
-  !message.startsWith('the proxy ') && /wrong version number|packet length too long/.test(message)
+const isPlainStore = (error: ServiceError): boolean =>
+  !(error instanceof ProxyTunnelFailed) && /wrong version number|packet length too long/.test(error.message ?? '')
 
 /** Reports whether the host did not respond, not even to refuse the connection. */
 const isUnreached = ({ code = '', message = '' }: ServiceError): boolean =>

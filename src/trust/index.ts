@@ -11,6 +11,7 @@ export {
   deferredVerifyContext,
   deferredVerifyOptions,
   withGoKeySizes,
+  CertificateRefused,
 } from './sockets.js'
 export { systemCas } from './system-cas.js'
 export { type Warn, readCaBundle, readCertAndKey } from './tls-files.js'

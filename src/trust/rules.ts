@@ -27,8 +27,14 @@ export interface PathPosition {
 
 export interface Rule<Context> {
   readonly name: string
-  /** Returns the text of the refusal if the rule is broken. */
-  readonly check: (certificate: Certificate, context: Context) => string | false | undefined
+  /** Returns the refusal, or only its text, if the rule is broken. */
+  readonly check: (certificate: Certificate, context: Context) => RuleRefusal | string | false | undefined
+}
+
+export interface RuleRefusal {
+  readonly text: string
+  /** Set if a certificate is outside its validity period. `why` is the result of `validityPeriodProblem`. */
+  readonly outOfDate?: { readonly isCa: boolean; readonly hasExpired: boolean; readonly why: string }
 }
 
 export const UNKNOWN_CA = 'x509: certificate signed by unknown authority'
@@ -167,7 +173,10 @@ export const PATH_RULES: readonly Rule<PathPosition>[] = [
     // Corresponds to Go's `isValid`; see RFC 5280, 6.1.3 (a)(2)
     check: ({ notBeforeMs, notAfterMs }, { purpose: { nowMs }, below }) => {
       const why = validityPeriodProblem(notBeforeMs, notAfterMs, nowMs)
-      return why && `x509: certificate has expired or is not yet valid: ${below.length > 0 ? 'its CA' : 'it'} ${why}`
+      if (why === undefined) return undefined
+      const isCa = below.length > 0
+      const text = `x509: certificate has expired or is not yet valid: ${isCa ? 'its CA' : 'it'} ${why}`
+      return { text, outOfDate: { isCa, hasExpired: nowMs > notAfterMs, why } }
     },
   },
   {

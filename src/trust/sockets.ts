@@ -98,15 +98,16 @@ export const goRulesVerifier = (
   cas: TrustedCas,
   purpose: VerificationPurpose,
   revoked?: ReadonlySet<string>,
+  describe = textOf,
 ): ChainVerifier => ({
   cas,
   nowMs: purpose.nowMs,
-  leafRefusal: (leaf) => textOf(cas.leafRefusal(leaf, purpose)),
+  leafRefusal: (leaf) => describe(cas.leafRefusal(leaf, purpose)),
   settle: (sent) => {
     const refusal = revocationIn(sent, revoked)
     return refusal === undefined ? undefined : { refusal }
   },
-  refusalOf: (sent) => textOf(cas.refusalOf(sent, purpose)) ?? revocationIn(sent, revoked),
+  refusalOf: (sent) => describe(cas.refusalOf(sent, purpose)) ?? revocationIn(sent, revoked),
 })
 
 /**
@@ -165,6 +166,15 @@ function contextOf({ ca, cert, key, ciphers, minVersion, maxVersion }: ServerVer
   return contexts.get([cert, key, ciphers, minVersion, maxVersion, ...[ca].flat()], create)
 }
 
+export class CertificateRefused extends Error {
+  readonly outOfDate: RuleViolation['outOfDate']
+
+  constructor(message: string, outOfDate: RuleViolation['outOfDate']) {
+    super(message)
+    this.outOfDate = outOfDate
+  }
+}
+
 /**
  * Verifies a server after a handshake with `deferredVerifyOptions(options)`. Call it before sending data. Never throws.
  */
@@ -178,8 +188,11 @@ export function serverCertificateError(socket: TLSSocket, options: ServerVerifyO
     const hosts = otherName === undefined ? [name] : [name, otherName]
     if (!(socket.authorized && hosts.some((one) => checkServerIdentity(one, certificate) === undefined))) {
       const cas = ca === undefined ? systemCas().all : casOf([ca].flat())
-      const refusal = chains.refusalOf(socket, goRulesVerifier(cas, { usage: 'server', hosts, nowMs: Date.now() }))
-      if (refusal !== undefined) return new Error(refusal)
+      let last: RuleViolation | undefined
+      const purpose = { usage: 'server', hosts, nowMs: Date.now() } as const
+      const verifier = goRulesVerifier(cas, purpose, undefined, (violation) => textOf((last = violation)))
+      const refusal = chains.refusalOf(socket, verifier)
+      if (refusal !== undefined) return new CertificateRefused(refusal, last?.outOfDate)
     }
     return checkCertificate?.(certificate)
   } catch (error) {

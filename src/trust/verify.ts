@@ -10,12 +10,18 @@ import { type PemBlock, decodePem, ipBytes, encodePem } from '../base/index.js'
 import { type Certificate, decodeCertificate } from './certificate.js'
 import { MalformedDer } from './der.js'
 import { nameConstraintViolation } from './names.js'
-import { WELL_FORMEDNESS_RULES, PATH_RULES, type VerificationPurpose, type Rule, UNKNOWN_CA } from './rules.js'
+import {
+  WELL_FORMEDNESS_RULES,
+  PATH_RULES,
+  type VerificationPurpose,
+  type Rule,
+  type RuleRefusal,
+  UNKNOWN_CA,
+} from './rules.js'
 
-export interface RuleViolation {
+export interface RuleViolation extends RuleRefusal {
   /** Name of a rule in rules.ts, or of one of the three here: `structure`, `signed path` and `steps`. */
   readonly rule: string
-  readonly text: string
 }
 
 /** Maximum signature checks per chain, as in Go's `buildChains`. Each path needs one, so this bounds the search. */
@@ -232,8 +238,9 @@ function firstBroken<Context>(
   context: Context,
 ): RuleViolation | undefined {
   for (const { name, check } of rules) {
-    const text = check(certificate, context)
-    if (typeof text === 'string') return { rule: name, text }
+    const refusal = check(certificate, context)
+    if (typeof refusal === 'string') return { rule: name, text: refusal }
+    if (typeof refusal === 'object') return { rule: name, ...refusal }
   }
   return undefined
 }

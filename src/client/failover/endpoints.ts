@@ -10,6 +10,7 @@ import { parseEndpoint, untilAborted } from '../../base/index.js'
 import { methodKindOf } from '../../proto/index.js'
 import { EtcdError } from '../api.js'
 import { type Link, type TypedMethod, NotSent, type ServiceName } from '../link/link.js'
+import { connectFailuresOf, withCause } from '../link/causes.js'
 import { LEARNER_ERROR_MESSAGE, isTransient, passes } from '../link/error-kinds.js'
 import { REQUIRE_LEADER, etcdErrorMessage } from '../link/retry.js'
 import { FIRST_ENDPOINT_HEAD_START_MS } from './search.js'
@@ -247,7 +248,12 @@ export class Endpoints {
       Promise.any([first, ...others]).catch(({ errors }: { errors: NotSent[] }) => {
         // Reports a permanent error first: wrong settings affect all endpoints, and are the more useful explanation.
         const lasting = errors.find(({ isLasting }) => isLasting)
-        throw lasting?.reason ?? new EtcdError('UNAVAILABLE', errors.map(({ message }) => message).join('; '))
+        if (lasting !== undefined) throw lasting.reason
+        const all = new EtcdError('UNAVAILABLE', errors.map(({ message }) => message).join('; '))
+        throw withCause(
+          all,
+          errors.flatMap(({ reason }) => connectFailuresOf(reason)),
+        )
       }),
     )
     this.#servers.prefer(link)

@@ -14,7 +14,7 @@ import {
 import { type ClientEndpoint, bufferOf } from '../../base/index.js'
 import { type Clock, Code, type Codec } from '../../env/index.js'
 import type { TypedMethod } from '../link/link.js'
-import { type ClientTls, withConnectHook, credentialsOf } from './credentials.js'
+import { type ClientTls, withConnectHook, credentialsOf, lastHookError } from './credentials.js'
 import { isEndless } from '../link/signals.js'
 import {
   type Http2Session,
@@ -118,11 +118,19 @@ export class GrpcChannel {
   /** Connections of the open background streams, to `unref` them: grpc-js keeps the process alive for any open call. */
   readonly #background = new Map<object, Http2Session>()
 
+  /** Returns the error of our own code that grpc-js quotes in `details` of a failed connection, if there is one. */
+  readonly errorBehind: (details: string) => Error | undefined
+
   /** @throws Error for bad PEM */
   constructor(options: ChannelOptions) {
     const { endpoint, address, isDirect, settings, credentials = credentialsOf(endpoint, options.tls) } = options
     this.#clock = options.clock
     const route = routeTo(endpoint, credentials, address, isDirect)
+    this.errorBehind = (details) => {
+      const error = lastHookError(route.credentials)
+      // A later attempt may have failed before it came to a hook.
+      return error instanceof Error && details.includes(error.message) ? error : undefined
+    }
     const resolved = options.resolver?.(route.target) ?? { target: route.target, options: {} }
     const channelOptions = {
       ...resolved.options,

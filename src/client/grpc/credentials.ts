@@ -64,13 +64,18 @@ export const handshakeCredentials = (handshake: TlsHandshake): ChannelCredential
   return own
 }
 
+type HookedCredentials = ChannelCredentials & { lastError?: unknown }
+
+/** Returns the error with which a hook has last failed a connection. grpc-js passes on only its text. */
+export const lastHookError = (hooked: HookedCredentials): unknown => hooked.lastError
+
 /** Wraps `inner` so that `connect` handles each new socket. `target` overrides the server name for TLS. */
 export const withConnectHook = (
   inner: ChannelCredentials,
   connect: (socket: Socket, connector: Connector, parts: ConnectorParts) => ReturnType<Connector['connect']>,
   target?: ConnectorParts[0],
 ): ChannelCredentials => {
-  const outer = Object.create(inner) as ChannelCredentials
+  const outer = Object.create(inner) as HookedCredentials
   outer._equals = (other) => other === outer
   outer._createSecureConnector = (dialed, ...others) => {
     const parts: ConnectorParts = [target ?? dialed, ...others]
@@ -80,7 +85,10 @@ export const withConnectHook = (
         // Avoids an unhandled 'error' event: grpc-js has removed its listener, and `connect` may wait before TLS adds
         // one. The handshake reports the lost connection.
         socket.on('error', () => undefined)
-        return connect(socket, connector, parts)
+        return connect(socket, connector, parts).catch((error: unknown) => {
+          outer.lastError = error
+          throw error
+        })
       },
       waitForReady: () => connector.waitForReady(),
       getCallCredentials: () => connector.getCallCredentials(),

@@ -1,6 +1,6 @@
 // Link to an etcd server over gRPC.
 
-import { isTlsDowngrade, parseEndpoint, WORDINGS } from '../../base/index.js'
+import { isTlsDowngrade, parseEndpoint } from '../../base/index.js'
 import { type Clock, Code } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import type { ClientEvent } from '../api.js'
@@ -19,7 +19,10 @@ import {
   NotSent,
   type ServiceName,
   etcdErrorFromCode,
+  notConnected,
 } from '../link/link.js'
+import type { ConnectFailure } from '../link/causes.js'
+import { ProxyFailed } from './proxy.js'
 import type { TargetResolver } from './resolver.js'
 import { DeadConnectionDetector, closeIfDead } from './dead-connection-detector.js'
 import { type LoginClock, type User, UserChannel } from './user-channel.js'
@@ -51,8 +54,8 @@ export interface GrpcLinkOptions {
   /** Largest request and response. Default: no limit. */
   readonly sendBytesMax?: number | undefined
   readonly receiveBytesMax?: number | undefined
-  /** Rewrites the cause of a connection failure for the error message. */
-  readonly explain?: ((reason: string) => string) | undefined
+  /** Explains the `reason` of a failed connection. `error` is the one behind it, if our own code has raised it. */
+  readonly explain?: ((reason: string, error: Error | undefined) => ConnectFailure) | undefined
   readonly onEvent?: ((event: ClientEvent) => void) | undefined
 }
 
@@ -203,7 +206,7 @@ export class GrpcLink implements Link {
   /** Keeps passwords and tokens from a learned endpoint without TLS. Throws `NotSent`, so that another one is tried. */
   #withholdSecrets(request?: unknown, options?: LinkOptions): void {
     if (this.#losesTls && (this.#hasUser || options?.headers.token !== undefined || hasPassword(request)))
-      throw new NotSent(`${WORDINGS.noConnection} ${this.endpoint}: ${CREDENTIALS_WITHHELD_MESSAGE}`)
+      throw notConnected(this.endpoint, { text: CREDENTIALS_WITHHELD_MESSAGE, cause: 'withheld' })
   }
 
   /** @throws NotSent */
@@ -214,15 +217,15 @@ export class GrpcLink implements Link {
   }
 
   #noAnswer(): NotSent {
-    return new NotSent(`${WORDINGS.noConnection} ${this.endpoint}: ${WORDINGS.noAnswer}`)
+    return notConnected(this.endpoint, { text: 'no answer', cause: 'no answer' })
   }
 
   #notConnected(details: string): NotSent {
     const reason = reasonIn(details)
-    return new NotSent(
-      `${WORDINGS.noConnection} ${this.endpoint}: ${this.#explain?.(reason) ?? reason}`,
-      LASTING.test(reason),
-    )
+    const error = this.#channel.errorBehind(details)
+    const { text, cause }: ConnectFailure = this.#explain?.(reason, error) ?? { text: reason }
+    const ofProxy = error instanceof ProxyFailed ? error.connectCause : undefined
+    return notConnected(this.endpoint, { text, cause: ofProxy ?? cause }, LASTING.test(reason))
   }
 
   #failureOf(error: unknown): unknown {

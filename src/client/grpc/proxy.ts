@@ -3,7 +3,8 @@
 
 import { request } from 'node:http'
 import type { Socket } from 'node:net'
-import { type ClientEndpoint, WORDINGS, errorCode, ipBytes } from '../../base/index.js'
+import { type ClientEndpoint, errorCode, ipBytes } from '../../base/index.js'
+import type { ConnectFailure } from '../link/causes.js'
 
 /** Returns the proxy for the server at `url`; undefined if it is dialed directly. */
 export const proxyFor = (url: string, env: NodeJS.ProcessEnv = process.env): URL | undefined => {
@@ -26,11 +27,21 @@ export const proxyOf = ({ target, fileName }: ClientEndpoint): URL | undefined =
 /** grpc-go's timeout of a connection. */
 const CONNECT_MS = 20_000
 
+export class ProxyFailed extends Error {
+  readonly connectCause: ConnectFailure['cause']
+
+  constructor(message: string, connectCause?: ConnectFailure['cause']) {
+    super(message)
+    this.connectCause = connectCause
+  }
+}
+
 /** Asks the proxy on `socket` for a tunnel to `target` (HTTP CONNECT). After a failure the caller closes the socket. */
 export const openTunnel = (socket: Socket, { host, username, password }: URL, target: string): Promise<void> =>
   new Promise((resolve, reject) => {
-    const fail = (problem: string): void => reject(new Error(`the proxy ${host} opens no way to ${target}: ${problem}`))
-    const onTimeout = (): void => fail(WORDINGS.noAnswer)
+    const fail = (problem: string, cause?: ConnectFailure['cause']): void =>
+      reject(new ProxyFailed(`the proxy ${host} opens no way to ${target}: ${problem}`, cause))
+    const onTimeout = (): void => fail('no answer', 'no answer')
     socket.setTimeout(CONNECT_MS, onTimeout)
     const user = `${username}:${password}`.replace(/%([\da-f]{2})/gi, (_, hex: string) =>
       String.fromCharCode(parseInt(hex, 16)),
@@ -45,7 +56,9 @@ export const openTunnel = (socket: Socket, { host, username, password }: URL, ta
       connect.setHeader('Proxy-Authorization', `Basic ${Buffer.from(user, 'latin1').toString('base64')}`)
     // Node.js would send `Connection: close`, which asks for the opposite of a tunnel.
     connect.removeHeader('Connection')
-    connect.on('error', (error) => fail(errorCode(error) === 'ECONNRESET' ? WORDINGS.proxyClosed : error.message))
+    connect.on('error', (error) =>
+      errorCode(error) === 'ECONNRESET' ? fail('it closed the connection', 'closed') : fail(error.message),
+    )
     connect.end().on('connect', ({ httpVersion, statusCode, statusMessage }, _socket, head) => {
       if (statusCode !== 200) return fail(`HTTP/${httpVersion} ${statusCode} ${statusMessage}`)
       // Bytes after the headers are already the server's: without TLS, it may send before the client does.

@@ -2,6 +2,7 @@
 
 import { Code, type Codec, type Method, type Status } from '../../env/index.js'
 import { type CallOptions, EtcdError, type ErrorCode } from '../api.js'
+import { type ConnectFailure, withCause } from './causes.js'
 
 export interface ServiceName {
   readonly name: string
@@ -97,6 +98,12 @@ export class NotSent extends Error {
     this.isLasting = isLasting
     this.reason = new EtcdError('UNAVAILABLE', message)
   }
+}
+
+export function notConnected(endpoint: string, failure: ConnectFailure, isLasting = false): NotSent {
+  const error = new NotSent(`no connection to ${endpoint}: ${failure.text}`, isLasting)
+  withCause(error.reason, [{ ...failure, endpoint }])
+  return error
 }
 
 const NAMES: Readonly<Record<Exclude<Code, 0>, ErrorCode>> = {

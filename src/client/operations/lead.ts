@@ -8,14 +8,13 @@
 import { errorText, untilAborted } from '../../base/index.js'
 import { type EtcdClient, EtcdError, type LeadOptions, type Leadership } from '../api.js'
 import type { Channel } from '../channel/channel.js'
+import { causeOf } from '../link/causes.js'
 import { type Stage, campaignPasses, isTransient, kindOf, passes } from '../link/error-kinds.js'
 import { backOff, etcdErrorMessage } from '../link/retry.js'
 import { onAbort, withCombinedSignal } from '../link/signals.js'
 import { queueName } from '../requests/arguments.js'
 import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.js'
-import { conditionFailedError } from '../requests/requests.js'
 import { type Campaign, NOT_LEADER, campaign } from './contender.js'
-import { RENEWED_TOO_LATE } from './lease.js'
 
 /**
  * Time that a closing client waits for the work of `lead` to end. Docker kills a container 10 s after its stop signal.
@@ -35,7 +34,7 @@ type Outcome<T> = { readonly result: T } | { readonly cause: unknown; readonly i
 
 const remedyFor = (cause: unknown, isLost: boolean): string => {
   if (!isLost) return 'catch this error in the work if it should not run again'
-  if (etcdErrorMessage(cause).startsWith(RENEWED_TOO_LATE))
+  if (causeOf(cause) === 'renewed too late')
     return 'move blocking code to a worker thread, or set the option ttl to twice the longest pause or outage'
   return isTransient(cause)
     ? 'set the option ttl to twice the longest outage'
@@ -151,7 +150,7 @@ export class LeaderWorkLoop {
       if (this.#isOutage(error)) return { cause: error, isLost: false }
       // A write with `{ if: leadership }` can fail before the watch reports the loss. Any other failed condition gives
       // the same error, so the leader's key decides.
-      const isUnmet = [conditionFailedError().message, NOT_LEADER].includes(etcdErrorMessage(error))
+      const isUnmet = causeOf(error) === 'condition failed' || etcdErrorMessage(error) === NOT_LEADER
       if (isUnmet && (await (resignation?.wasDeposed ?? this.#isDeposed(leadership)))) return lost(error)
       throw error
     } finally {

@@ -19,11 +19,11 @@ import { textOrBytes, withToJson } from '../requests/data.js'
 import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.js'
 import type { Channel } from '../channel/channel.js'
 import type { RenewalResult } from '../channel/renewals.js'
+import { withCause } from '../link/causes.js'
 import { hasCode } from '../link/retry.js'
 import { onAbort } from '../link/signals.js'
 
 const RETRY_MS = 500
-export const RENEWED_TOO_LATE = 'the lease was renewed too late'
 const NOT_FOUND = 'etcdserver: requested lease not found'
 /** Share of the TTL by which a timer must be late, so that a loss is blamed on this process. */
 const STALL_SHARE = 1 / 5
@@ -210,7 +210,10 @@ export class ClientLease implements Lease {
     const isStalled = lateMs > this.ttl * 1000 * STALL_SHARE
     const cause = isStalled ? `, because this process was blocked or paused for at least ${lateMs} ms` : ''
     const problem = isStalled ? undefined : (this.#problem ?? this.#channel.renewals.problem)
-    this.#end(problem ?? new EtcdError('DEADLINE_EXCEEDED', `${RENEWED_TOO_LATE}${cause}`))
+    this.#end(
+      problem ??
+        withCause(new EtcdError('DEADLINE_EXCEEDED', `the lease was renewed too late${cause}`), 'renewed too late'),
+    )
   }
 
   #end(reason: unknown): void {

@@ -7,6 +7,7 @@
 import { hexId } from '../../base/index.js'
 import type { etcdserverpb } from '../../proto/index.js'
 import { EtcdError } from '../api.js'
+import { withCause } from '../link/causes.js'
 
 /** A revision that a cluster is known to have reached. */
 export interface HistoryPosition {
@@ -38,6 +39,5 @@ export const checkNotRestored = (known: HistoryPosition, current: HistoryPositio
   throw restored(`its revision has gone back from ${known.revision} to ${current.revision}`)
 }
 
-export const CLUSTER_RESTORED_MESSAGE = 'the cluster was restored or replaced'
-
-const restored = (evidence: string): EtcdError => new EtcdError('DATA_LOSS', `${CLUSTER_RESTORED_MESSAGE}: ${evidence}`)
+const restored = (evidence: string): EtcdError =>
+  withCause(new EtcdError('DATA_LOSS', `the cluster was restored or replaced: ${evidence}`), 'restored')

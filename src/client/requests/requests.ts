@@ -18,6 +18,7 @@ import type {
   Test,
 } from '../api.js'
 import { EtcdError } from '../api/call-api.js'
+import { withCause } from '../link/causes.js'
 import type { UnaryCalls } from '../link/link.js'
 import { describe } from './arguments.js'
 import { checkCondition, checkCompareOperand, checkGuard, checkOperation } from './options.js'
@@ -119,7 +120,7 @@ export const toRequestOp = (operation: Operation): etcdserverpb.RequestOp => {
 
 /** Failure of a write whose `if` does not hold. */
 export const conditionFailedError = (): EtcdError =>
-  new EtcdError('FAILED_PRECONDITION', 'the condition of the write does not hold')
+  withCause(new EtcdError('FAILED_PRECONDITION', 'the condition of the write does not hold'), 'condition failed')
 
 export const guardsToCompares = (guards: Guard | readonly Guard[] = []): etcdserverpb.Compare[] =>
   [guards].flat().flatMap(guardToCompares)

@@ -1,7 +1,7 @@
 // Reads and writes the keys of the cluster that serves as discovery service, through the member that responds first.
 
-import { EMPTY_BYTES, errorText, prefixEndBytes, WORDINGS } from '../../base/index.js'
-import { Endpoints, type Link, hasCode } from '../../client/index.js'
+import { EMPTY_BYTES, errorText, prefixEndBytes } from '../../base/index.js'
+import { Endpoints, type Link, hasCode, connectFailuresOf } from '../../client/index.js'
 import type { Clock } from '../../env/index.js'
 import { etcdserverpb, messageOf, mvccpb } from '../../proto/index.js'
 
@@ -124,7 +124,7 @@ export class RemoteDiscoveryService implements DiscoveryService {
 /** Rethrows an error in etcd's words, in which a failed connection is "context deadline exceeded". */
 const rethrow = (error: unknown): never => {
   const text = errorText(error)
-  throw new Error(text.startsWith(WORDINGS.noConnection) ? `context deadline exceeded (${text})` : text, {
+  throw new Error(connectFailuresOf(error).length > 0 ? `context deadline exceeded (${text})` : text, {
     cause: error,
   })
 }

@@ -188,7 +188,7 @@ const ask = async (url: URL, tls: Checks['tls'], timeoutMs: number): Promise<{ s
     const { status, body } = await httpGet(target, timeoutMs, { socketPath, ...secure })
     return { status, text: body.toString().slice(0, PRINTED_MAX) }
   } catch (cause) {
-    throw new Error(explainDialError(causeOf(cause), url.href, secure).text, { cause })
+    throw new Error(explainDialError(causeOf(cause), cause, url.href, secure).text, { cause })
   }
 }
 

@@ -12,21 +12,16 @@ import { stayAwake, systemClock, systemResolver } from '../../../host/index.js'
 import { CONNECTION_FLAGS, tlsFromFlags } from './connection-flags.js'
 import { type Flag, type FlagValues, durationFlag, textFlag } from './flags.js'
 import { StdinReader } from './stdin-reader.js'
-import { type DialFailure, explainDialError } from './tls-mistakes.js'
+import { explainDialError } from './tls-mistakes.js'
 
 export { CONNECTION_FLAGS, tlsFromFlags }
 
 /** Settings for reaching members, without their endpoints. */
-export interface CliConnectionOptions
-  extends
-    Pick<
-      GrpcLinkOptions,
-      'clock' | 'given' | 'tls' | 'user' | 'keepaliveTimeMs' | 'keepaliveTimeoutMs' | 'sendBytesMax' | 'receiveBytesMax'
-    >,
-    Pick<EndpointsOptions, 'dialTimeoutMs' | 'redials' | 'headers'> {
-  /** Called for each failed connection, with the explanation that its error gets. */
-  readonly onDialFailure?: (failure: DialFailure) => void
-}
+export type CliConnectionOptions = Pick<
+  GrpcLinkOptions,
+  'clock' | 'given' | 'tls' | 'user' | 'keepaliveTimeMs' | 'keepaliveTimeoutMs' | 'sendBytesMax' | 'receiveBytesMax'
+> &
+  Pick<EndpointsOptions, 'dialTimeoutMs' | 'redials' | 'headers'>
 
 /** Flags of commands that make short calls to any members. */
 export const CLUSTER_FLAGS: readonly Flag[] = [
@@ -81,11 +76,7 @@ export const withholdsCredentials = (
   urls.every((url) => isTlsDowngrade(url, given, tls !== undefined))
 
 export function linkTo(endpoint: string, connection: CliConnectionOptions): GrpcLink {
-  const explain = (reason: string): string => {
-    const failure = explainDialError(reason, endpoint, connection.tls)
-    connection.onDialFailure?.(failure)
-    return failure.text
-  }
+  const explain = (reason: string, error?: Error) => explainDialError(reason, error, endpoint, connection.tls)
   const resolver = createTargetResolver({ addresses: (host) => systemResolver.addresses(host), clock: systemClock })
   try {
     return new GrpcLink({ ...connection, endpoint, resolver, defaultCas: 'system', explain })

@@ -1,11 +1,16 @@
 // Requests to single members, for commands that inspect a whole cluster.
 
-import { errorText, WORDINGS } from '../../../base/index.js'
-import { type Endpoint, type Endpoints, EtcdError } from '../../../client/index.js'
+import { errorText } from '../../../base/index.js'
+import {
+  type ConnectFailure,
+  type Endpoint,
+  type Endpoints,
+  EtcdError,
+  connectFailuresOf,
+} from '../../../client/index.js'
 import { etcdserverpb, messageOf } from '../../../proto/index.js'
 import { type CliConnectionOptions, openEndpoints } from './connection.js'
 import { sanitizeForTerminal } from './format.js'
-import type { DialFailure } from './tls-mistakes.js'
 
 const { ClusterService, MaintenanceService, MemberListRequest, StatusRequest } = etcdserverpb
 
@@ -21,11 +26,11 @@ export interface MemberFailure {
   readonly isWrongAddress: boolean
   /** Set if a certificate is at fault, which proves that the server is up. */
   readonly blamesCertificate: boolean
+  readonly hasExpiredCertificate: boolean
   /** Set if the server may expect TLS. */
   readonly suspectsTls: boolean
 }
 
-const NO_CONNECTION = new RegExp(`^${WORDINGS.noConnection} \\S+: `)
 /** The words of the system, and those of Go for a failed lookup, for an address at which no server is. */
 const NO_SERVER = /ECONNREFUSED|ENETUNREACH|ENOENT|ENOTFOUND|\blookup /
 
@@ -38,38 +43,37 @@ export const callMemberAt = async <T>(
 ): Promise<MemberResponse<T>> => {
   let endpoints: Endpoints | undefined
   let failures = 0
-  const dialFailures = new Map<string, DialFailure>()
-  const onDialFailure = (failure: DialFailure): void => void dialFailures.set(failure.text, failure)
   try {
-    endpoints = openEndpoints(urls, { ...connection, onDialFailure }, timeoutMs)
+    endpoints = openEndpoints(urls, connection, timeoutMs)
     return await endpoints.follow(async (at) => ({ kind: 'ok', endpoint: at.url, value: await ask(at) }), {
       retries: () => ++failures < urls.length,
     })
   } catch (error) {
-    return failureOf(error, [...dialFailures.values()])
+    return failureOf(error)
   } finally {
     endpoints?.close()
   }
 }
 
-/** The text of `error` has a part for each address. Only the `dialFailures` that it reports count. */
-function failureOf(error: unknown, dialFailures: readonly DialFailure[]): MemberFailure {
-  // Strip the address from the reason, since the caller's message already names the member.
-  const text = errorText(error).replace(NO_CONNECTION, '')
-  const has = (cause: DialFailure['cause']): boolean =>
-    dialFailures.some((each) => each.cause === cause && text.includes(each.text))
+function failureOf(error: unknown): MemberFailure {
+  const failures = connectFailuresOf(error)
+  // Leave out the first address, since the caller's message already names the member.
+  const text =
+    failures.map((each, i) => (i === 0 ? each.text : `${each.endpoint}: ${each.text}`)).join('; ') || errorText(error)
+  const has = (cause: ConnectFailure['cause']): boolean => failures.some((each) => each.cause === cause)
   const isOtherMember = error instanceof OtherMemberAnswers
   const suspectsTls = has('closed without TLS')
-  const leadsNowhere = NO_SERVER.test(text) || suspectsTls || has('closed') || text.includes(WORDINGS.proxyClosed)
+  const leadsNowhere = NO_SERVER.test(text) || suspectsTls || has('closed')
   return {
     kind: 'failed',
-    reason: errorLineOf(error).replace(NO_CONNECTION, ''),
+    reason: sanitizeForTerminal(text),
     isSilent: !(error instanceof EtcdError) || ['UNAVAILABLE', 'DEADLINE_EXCEEDED'].includes(error.code),
     isOtherMember,
     // An address without an answer may be the right one, of a member that is frozen.
-    isWrongAddress: isOtherMember || (leadsNowhere && !text.includes(WORDINGS.noAnswer)),
+    isWrongAddress: isOtherMember || (leadsNowhere && !has('no answer')),
     blamesCertificate:
-      /\bx509: /.test(text) || dialFailures.some((each) => each.cause === 'certificate' && text.startsWith(each.text)),
+      /\bx509: /.test(text) || failures[0]?.cause === 'certificate' || failures[0]?.cause === 'expired',
+    hasExpiredCertificate: has('expired'),
     suspectsTls,
   }
 }

@@ -2,8 +2,8 @@
 // certificate that has expired.
 
 import { parseEndpoint } from '../../../base/index.js'
-import type { ClientTls } from '../../../client/index.js'
-import { certificatesIn, certificateValidityProblem } from '../../../trust/index.js'
+import type { ClientTls, ConnectFailure } from '../../../client/index.js'
+import { CertificateRefused, certificatesIn, certificateValidityProblem } from '../../../trust/index.js'
 
 /** The other side has closed the connection, or sent bytes of another protocol, without a reason. */
 const CLOSED =
@@ -13,20 +13,17 @@ const NOT_TLS = /wrong version number|packet length too long/
 const CLIENT_REFUSED = /alert (?:.*certificate|unknown ca|handshake failure|decrypt error)/
 const UNKNOWN_CA = /unknown authority|self.signed|unable to (?:verify|get .*issuer)/
 const OTHER_NAME = /certificate is valid for|certificate is not valid for any|cannot validate certificate for|altnames/
-const OUT_OF_DATE = /certificate has expired or is not yet valid: (it|its CA) (.*)/
 
-export interface DialFailure {
-  readonly text: string
-  /**
-   * - `certificate`: one is refused, missing or out of date. Only a server that is up can cause that.
-   * - `closed`: the server closed the connection without a reason.
-   * - `closed without TLS`: the same on a plain connection, so the server may expect TLS.
-   */
-  readonly cause?: 'certificate' | 'closed' | 'closed without TLS'
-}
-
-/** Adds a remedy to the `reason` of a failed connection. A reason unrelated to TLS is returned unchanged. */
-export function explainDialError(reason: string, url: string, tls: ClientTls | undefined): DialFailure {
+/**
+ * Adds a remedy to the `reason` of a failed connection, which has the words of Node.js, grpc-js, OpenSSL or Go. A reason
+ * unrelated to TLS is returned unchanged. `error` is the one behind the reason, if it is known.
+ */
+export function explainDialError(
+  reason: string,
+  error: unknown,
+  url: string,
+  tls: ClientTls | undefined,
+): ConnectFailure {
   const { target, fileName, secure } = parseEndpoint(url)
   const withScheme = (s: string): string =>
     fileName === undefined ? `http${s}://${target}` : target.replace(/^unix/, `unix${s}`)
@@ -42,16 +39,19 @@ export function explainDialError(reason: string, url: string, tls: ClientTls | u
   if (NOT_TLS.test(reason)) return { text: `the server does not use TLS: ${plain}` }
   if (/before secure TLS connection/.test(reason))
     return { text: `the server closed the connection; if it has no TLS, ${plain}`, cause: 'closed' }
-  const [, whose, why] = OUT_OF_DATE.exec(reason) ?? []
-  const isRefused = why !== undefined || CLIENT_REFUSED.test(reason) || CLOSED.test(reason)
+  const server = error instanceof CertificateRefused ? error.outOfDate : undefined
+  const isRefused = server !== undefined || CLIENT_REFUSED.test(reason) || CLOSED.test(reason)
   // Check the client's certificate as well as the server's: certificates that were made together expire together.
   const invalid = [
-    ...(why === undefined ? [] : [`${whose === 'it' ? "the server's certificate" : 'the CA of the server'} ${why}`]),
+    ...(server ? [{ ...server, whose: server.isCa ? 'the CA of the server' : "the server's certificate" }] : []),
     ...(isRefused ? clientInvalidity(tls) : []),
-  ].join(', and ')
-  if (invalid !== '') {
-    const remedy = `replace what has expired, for example with "quorate cert renew${whose === 'its CA' ? ' --ca' : ''}"`
-    return { text: `${invalid}: ${invalid.includes('expired') ? remedy : 'check the clocks'}`, cause: 'certificate' }
+  ]
+  if (invalid.length > 0) {
+    const text = invalid.map(({ whose, why }) => `${whose} ${why}`).join(', and ')
+    if (!invalid.some(({ hasExpired }) => hasExpired))
+      return { text: `${text}: check the clocks`, cause: 'certificate' }
+    const remedy = `replace what has expired, for example with "quorate cert renew${server?.isCa ? ' --ca' : ''}"`
+    return { text: `${text}: ${remedy}`, cause: 'expired' }
   }
   if (CLIENT_REFUSED.test(reason)) {
     const text = hasCert
@@ -73,8 +73,9 @@ export function explainDialError(reason: string, url: string, tls: ClientTls | u
   return { text: `the server closed the connection; ${remedy}`, cause: 'closed' }
 }
 
-function clientInvalidity(tls: ClientTls | undefined): string[] {
+function clientInvalidity(tls: ClientTls | undefined): { whose: string; why: string; hasExpired: boolean }[] {
   const [leaf] = certificatesIn(Buffer.from(tls?.cert ?? '').toString('latin1'))
   const why = leaf && certificateValidityProblem(leaf, Date.now())
-  return why === undefined ? [] : [`the client certificate ${why}`]
+  if (leaf === undefined || why === undefined) return []
+  return [{ whose: 'the client certificate', why, hasExpired: Date.now() > Date.parse(leaf.validTo) }]
 }

@@ -6,7 +6,7 @@ import {
   EtcdError,
   type TypedMethod,
   type ServiceName,
-  CREDENTIALS_WITHHELD_MESSAGE,
+  connectFailuresOf,
   hasCode,
 } from '../../../client/index.js'
 import { keepIgnoredSignals } from '../../../host/index.js'
@@ -123,7 +123,7 @@ export class CommandContext {
   /** Tells whether etcdctl would have met this error while logging in, which has a separate exit code. */
   isFailedLogin(error: unknown): boolean {
     if (!IS_ETCDCTL || this.flags.text('user') === '' || !(error instanceof EtcdError)) return false
-    if (error.message.endsWith(CREDENTIALS_WITHHELD_MESSAGE)) return false
+    if (connectFailuresOf(error).at(-1)?.cause === 'withheld') return false
     if (error.message.startsWith('etcdserver: ')) return error.message.includes('authentication failed')
     return error.code === 'UNAVAILABLE' || error.code === 'DEADLINE_EXCEEDED'
   }

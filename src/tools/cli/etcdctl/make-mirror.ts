@@ -10,7 +10,7 @@ import {
   EtcdError,
   type TypedMethod,
   NO_HISTORY_POSITION,
-  CLUSTER_RESTORED_MESSAGE,
+  causeOf,
   checkNotRestored,
   hasCode,
   historyPositionOf,
@@ -101,13 +101,13 @@ interface Prefixes {
   readonly to: string
 }
 
-function adviceAfter({ message }: Error, nextRevision: number | undefined, { from, to }: Prefixes): string {
+function adviceAfter({ message, cause }: Error, nextRevision: number | undefined, { from, to }: Prefixes): string {
   if (nextRevision === undefined) return 'Not all keys are copied: start it again'
   if (message.includes(COMPACTED))
     return `It cannot resume from revision ${nextRevision}. Without --rev it copies all keys again, but no missed deletion`
   const keepsPrefix = IS_ETCDCTL && from !== '' && from === to
   const flags = `--rev=${nextRevision}${keepsPrefix ? ` --dest-prefix=${to}` : ''}`
-  if (!message.includes(CLUSTER_RESTORED_MESSAGE)) return `Resume with ${flags}`
+  if (causeOf(cause) !== 'restored') return `Resume with ${flags}`
   return `Delete the copied keys, and start it without --rev. Only if the source has lost no change, resume with ${flags}`
 }
 
@@ -203,8 +203,9 @@ class Cluster {
   }
 
   readonly #fail = (error: unknown): never => {
-    if (error instanceof CommandFailed) throw new CommandFailed(this.#textOf(error), error.exitCode)
-    throw error instanceof EtcdError ? new CommandFailed(this.#textOf(error)) : error
+    if (!(error instanceof CommandFailed || error instanceof EtcdError)) throw error
+    const [cause, exitCode] = error instanceof CommandFailed ? [error.cause, error.exitCode] : [error]
+    throw Object.assign(new CommandFailed(this.#textOf(error), exitCode), { cause })
   }
 
   /** Returns etcdctl's error text, and a second line that says which cluster failed. */
