@@ -9,7 +9,7 @@ import { statSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
-import { errorCode, sameIp, WORDINGS } from '../base/index.js'
+import { errorCode, sameIp } from '../base/index.js'
 import type { ServiceRecord } from '../env/index.js'
 import { isLameReferral } from './lame-referral.js'
 import { NO_SUCH_HOST, lookupError, lookupWithLibc } from './libc-lookup.js'
@@ -49,7 +49,7 @@ const REASONS: Readonly<Record<string, string>> = {
   ENODATA: NO_SUCH_HOST,
   EBADNAME: NO_SUCH_HOST,
   ETIMEOUT: TIMEOUT,
-  ECONNREFUSED: WORDINGS.connectionRefused,
+  ECONNREFUSED: 'connection refused',
 }
 
 const IPV4: Query<string> = { type: 1, send: (resolver, name) => resolver.resolve4(name) }

@@ -55,7 +55,7 @@ export function startAutoDisarm(options: AutoDisarmOptions): Timer {
     disarm.check().catch((error: unknown) => {
       if (clock.monotonicMs() - warnedMs < WARN_EVERY_MS) return
       warnedMs = clock.monotonicMs()
-      logger.warn('failed to reclaim disk space', { error })
+      logger.warn('failed to reclaim disk space', { error, event: 'calls-refused' })
     }),
   )
 }
@@ -108,6 +108,6 @@ class AutoDisarm {
   }
 
   #wait(why: string | undefined): void {
-    this.#options.eventHistory.waits(TASK, why)
+    this.#options.eventHistory.waits(TASK, why, 'space-alarm')
   }
 }

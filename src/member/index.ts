@@ -38,6 +38,7 @@ export {
 export { quorumOf } from './consensus/connectivity.js'
 export type { HeldVersionStorage } from './cluster/held-version.js'
 export { DataInconsistent } from './cluster/corruption-checks.js'
+export { joinWaitCode } from './cluster/joins.js'
 export { isPublishedVoter } from './cluster/published-voters.js'
 export { VersionTooLow } from './cluster/cluster-version.js'
 export { forceNewCluster, withoutInterruptedForce } from './state/force-new-cluster.js'

@@ -200,7 +200,9 @@ export class Lifecycle {
     const { backend, logger, hasLostFiles } = this.#parts
     // A backup may have been copied over the store, and a sync would remove its files as obsolete.
     if ((await hasLostFiles?.()) === true) return
-    await backend.sync().catch((error: unknown) => logger.warn('failed to sync the store', { error }))
+    await backend
+      .sync()
+      .catch((error: unknown) => logger.warn('failed to sync the store', { error, event: 'calls-refused' }))
   }
 
   /** Whether `close` was called, or will be because the member was removed from the cluster. */

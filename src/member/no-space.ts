@@ -44,7 +44,7 @@ export class NoSpaceAlarm {
     if (alarms.has(NOSPACE, self) || (disk === undefined && waivesQuota())) return Promise.resolve()
     if (this.#raising === undefined) {
       if (disk !== undefined) logger.warn('disk space is low; raising alarm', disk)
-      else logger.warn('database space exceeded; raising alarm', { 'quota-bytes': quotaBytes })
+      else logger.warn('database space exceeded; raising alarm', { 'quota-bytes': quotaBytes, event: 'quota-exceeded' })
       this.#raising = proposer.submitAsync(noSpaceAlarmRequest(self)).finally(() => (this.#raising = undefined))
     }
     return this.#raising

@@ -1,12 +1,11 @@
 // The guards of admission.ts for the quota and the disk. The server adds those for memory and prefix limits.
 
-import { WORDINGS } from '../base/index.js'
 import type { AlarmSet } from '../core/apply/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import type { AdmissionGuards, Throttle } from './admission.js'
 
 const NO_SPACE =
-  `the alarm ${WORDINGS.noSpace} is active; ` +
+  'the alarm NOSPACE is active; ' +
   'delete keys, compact and defragment, or give the members more space; then disarm the alarm'
 
 export interface StorageGuardParts {

@@ -261,7 +261,7 @@ export class SpaceGuard implements Throttle {
   }
 
   readonly #onFailure = (error: unknown): void =>
-    this.#options.logger.warn('failed to make room on the disk', { error })
+    this.#options.logger.warn('failed to make room on the disk', { error, event: 'calls-refused' })
 
   /**
    * Runs a defragmentation, with a check of the disk before and after. The first check may shorten the log to make
@@ -344,7 +344,12 @@ export class SpaceGuard implements Throttle {
   #raise(): void {
     const { disk, logger, hasLeader, noSpace } = this.#options
     const remedy = 'delete keys, compact and defragment, or free space on the disk; then disarm the alarm'
-    if (!this.#isLow) logger.error('the disk is low; writes that add data are refused', { ...disk.shortage(), remedy })
+    if (!this.#isLow)
+      logger.error('the disk is low; writes that add data are refused', {
+        ...disk.shortage(),
+        remedy,
+        event: 'disk-full',
+      })
     this.#isLow = true
     if (hasLeader()) void noSpace().raiseOwn(disk.shortage())
   }

@@ -22,7 +22,7 @@ import {
   parseReport,
   reportText,
 } from '../api/status/index.js'
-import { type MemberId, WORDINGS } from '../base/index.js'
+import { type MemberId } from '../base/index.js'
 import { type Clock, Code, PeerUnavailable, type Timer } from '../env/index.js'
 import { messageOf, quoratepeer } from '../proto/index.js'
 
@@ -250,7 +250,7 @@ function problemOf(
   ageMs: number,
 ): MemberProblem | undefined {
   if (isDismissed({ reasons })) return undefined
-  const who = `the archiver of ${WORDINGS.archive} ${archive}`
+  const who = `the archiver of archive ${archive}`
   if (silentMs >= SILENT_MS)
     return memberProblem(
       'backup-silent',

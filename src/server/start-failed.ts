@@ -4,7 +4,7 @@ import { type MemberId, errorText, hexId } from '../base/index.js'
 import { EntriesLost } from '../core/raft/index.js'
 import { DiskLost } from './bootstrap/lost-disk.js'
 import { FileLocked, KeyRefused, type LogFields } from '../env/index.js'
-import { VersionTooLow } from '../member/index.js'
+import { DataInconsistent, VersionTooLow } from '../member/index.js'
 import { ImportRefused } from './import/index.js'
 import { BboltCorrupt, OriginMismatch, WalCorrupt } from '../storage/index.js'
 
@@ -21,6 +21,11 @@ export class StartFailed extends Error {
     this.fields = fields
     this.level = level
     this.advice = advice
+  }
+
+  /** Whether another start may succeed by itself: a member whose data has diverged then rebuilds it. */
+  get mayHeal(): boolean {
+    return this.fields['error'] instanceof DataInconsistent
   }
 
   /** Exit code of the process: 2 for a panic, 1 for anything else, as in etcd. */
@@ -73,8 +78,8 @@ export function startFailure(error: unknown): StartFailed {
     const text = 'failed to bootstrap; discovery token was already used'
     return new StartFailed(text, { ...error.fields, error }, 'warn', advice)
   }
-  if (error instanceof AlreadyBootstrapped) return new StartFailed('discovery failed', { error, remedy: error.remedy })
   // This error is logged as the message itself, not in a field `error`.
   if (error instanceof VersionTooLow) return new StartFailed(error.message, {}, 'panic')
-  return new StartFailed('discovery failed', { error })
+  const remedy = error instanceof AlreadyBootstrapped && { remedy: error.remedy }
+  return new StartFailed('discovery failed', { error, ...remedy, event: 'start-failed' })
 }

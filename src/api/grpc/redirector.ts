@@ -147,8 +147,10 @@ export class Redirector implements CallRedirector {
 
   #log(cause: MemberApi['isolation']): void {
     const { logger } = this.#options
-    if (cause === 'links') logger.warn('cannot reach a quorum; redirecting clients to their other endpoints')
-    else if (cause === 'disk') logger.warn('the disk keeps this member behind the cluster; it cannot serve')
+    if (cause === 'links')
+      logger.warn('cannot reach a quorum; redirecting clients to their other endpoints', { event: 'no-quorum' })
+    else if (cause === 'disk')
+      logger.warn('the disk keeps this member behind the cluster; it cannot serve', { event: 'slow-disk' })
     else if (this.#cause === 'links') logger.info('reached a quorum again; no longer redirecting clients')
     else logger.info('the disk has caught up with the cluster')
   }

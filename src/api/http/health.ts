@@ -122,7 +122,7 @@ class Checks {
         logged = details
         if (!ok) {
           const fields = { path, reason: details, 'status-code': 503 }
-          if (isNews) this.#options.logger.error('Health check error', fields)
+          if (isNews) this.#options.logger.error('Health check error', { ...fields, event: 'health-check-failed' })
           else this.#options.logger.debug('Health check error', fields)
           sendError(response, 503, details)
           return

@@ -50,15 +50,12 @@ t.test('names archives only if there are several, and claims no backup that cann
   ])
 })
 
-t.test('hides a dismissed archive, also if a member of 0.9.0 warns of it', async (t) => {
-  const problems = ['a', 'b'].map((id) => memberProblem('backup-silent', `the archiver of archive ${id} is silent`))
+t.test('hides a dismissed archive', async (t) => {
   const archives = [
     { id: 'a', reportAgeSeconds: 400, reasons: ['dismissed'] },
     { id: 'b', reportAgeSeconds: 400, lagSeconds: 400, reasons: [] },
   ]
-  const members = [{ name: 'old', problems, backup: { archives } }]
-  t.same(clusterProblems(members)[0]!.texts, [problems[1]!.text])
-  t.same(backupLines(members), ['Last backup: 6 min ago'])
+  t.same(backupLines([{ backup: { archives } }]), ['Last backup: 6 min ago'])
 })
 
 t.test('a damaged report is ignored, or is short and plain', async (t) => {

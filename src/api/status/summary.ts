@@ -1,6 +1,5 @@
 // Combines the members' reports on their problems and on the backup, for `quorate status` and the status page.
 
-import { WORDINGS } from '../../base/wordings.js'
 import { isDismissed } from './archiver-report.js'
 import type { MemberProblem } from './problems.js'
 import { durationText } from './words.js'
@@ -67,11 +66,7 @@ export function parseProblemsAndBackup(page: unknown, clean: (text: string) => s
 export function clusterProblems(members: readonly (ProblemsAndBackup & { readonly name: string })[]): ClusterProblem[] {
   const isOfBackup = ({ name }: MemberProblem): boolean => name.startsWith('backup-')
   const own = members.flatMap(({ name, problems = [] }) => problems.map((problem) => ({ ...problem, who: name })))
-  const { problems = [], backup } = bestInformed(members) ?? {}
-  // Hide warnings about dismissed archives. A member of 0.9.0 takes a dismissal for an ordinary report, and later warns
-  // that the archiver is silent.
-  const dismissed = (backup?.archives ?? []).filter(isDismissed).map(({ id }) => `${WORDINGS.archive} ${id} `)
-  const ofBackup = problems.filter(isOfBackup).filter(({ text }) => !dismissed.some((words) => text.includes(words)))
+  const ofBackup = (bestInformed(members)?.problems ?? []).filter(isOfBackup)
   const all = [
     ...own.filter((problem) => !isOfBackup(problem)),
     ...ofBackup.map((problem) => ({ ...problem, who: '' })),

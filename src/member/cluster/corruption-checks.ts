@@ -122,10 +122,10 @@ export class CorruptionChecks {
       reports.some(({ id: other, hash }) => other === id && hash?.kind === 'ok' && hash.hash === own.hash)
     const agreeing = voters.filter(({ id }) => agrees(id)).length
     if (differs && agreeing >= Math.max(2, quorumOf(voters.length)))
-      return logger.warn(
-        'initial corruption check: a quorum has the data of this member, and another one differs',
-        fields,
-      )
+      return logger.warn('initial corruption check: a quorum has the data of this member, and another one differs', {
+        ...fields,
+        event: 'data-at-risk',
+      })
     if (differs) throw new DataInconsistent(self, !etcdMembers.any && oddOneOf(self, own, reports) === self)
     logger.info('initial corruption checking passed; no corruption', fields)
   }
@@ -140,7 +140,7 @@ export class CorruptionChecks {
     const after = await this.#own()
     let corrupt: MemberId | undefined
     const found = (id: MemberId, message: string, fields: Readonly<Record<string, unknown>>): void => {
-      logger.warn(message, fields)
+      logger.warn(message, { ...fields, event: 'data-at-risk' })
       corrupt ??= id
     }
     const isSamePoint = before.hashRevision === after.hashRevision && before.compactRevision === after.compactRevision

@@ -15,7 +15,7 @@
 
 import { type Membership, sharesUrl } from '../../core/apply/index.js'
 import { type MemberId, NO_MEMBER, hexId } from '../../base/index.js'
-import { type Clock, Code, type EventHistory, type Status } from '../../env/index.js'
+import { type Clock, Code, type EventHistory, type Status, type WaitCode } from '../../env/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'
 import type { JoinRequest, MembersOutcome } from '../api.js'
 import type { AbsentMemberTracker } from './absences.js'
@@ -86,8 +86,10 @@ export class JoinRequestHandler {
     const whyNot = replicaLearnersMax === 0 ? undefined : this.#whyNoReplica(replicaLearnersMax, old)
     if (whyNot !== undefined) return failedPrecondition(whyNot)
     if (old !== undefined) {
-      const why = this.#whyStays(old, sameUrl.includes(old)) ?? whyAmbiguous([old, ...more])
-      if (why !== undefined) return failedPrecondition(why)
+      const stays = this.#whyStays(old, sameUrl.includes(old)) ?? whyAmbiguous([old, ...more])
+      if (stays !== undefined) return failedPrecondition(stays)
+      const noQuorum = whyNotReplace(old.id, autoChanges.facts())
+      if (noQuorum !== undefined) return needsAbsent(noQuorum)
       const removed = await autoChanges.remove(old.id)
       if (removed !== undefined) return removed
       eventHistory.did('removed a member whose place a new one takes', {
@@ -129,7 +131,7 @@ export class JoinRequestHandler {
 
   /** Returns why `old` cannot be replaced. */
   #whyStays(old: MemberRecord, hasSameUrl: boolean): string | undefined {
-    const { self, placement, clock, autoChanges, absences } = this.#host
+    const { self, placement, clock, absences } = this.#host
     const isStarting = this.#newest?.id === old.id && clock.monotonicMs() - this.#newest.addedMs < FIRST_CONNECTION_MS
     if (old.id === self || isStarting || placement.isReached(old.id)) {
       return `${describeMembers([old])} is running with the same ${hasSameUrl ? 'peer URL' : 'name'}`
@@ -137,7 +139,7 @@ export class JoinRequestHandler {
     if (!hasSameUrl && absences.lengthMs(old.id) < MOVED_AFTER_MS) {
       return `${describeMembers([old])} has the same name, and has not been away for ${MOVED_AFTER_MS / 1000} s`
     }
-    return whyNotReplace(old.id, autoChanges.facts())
+    return undefined
   }
 
   async #promote(id: MemberId): Promise<Status | undefined> {
@@ -146,7 +148,7 @@ export class JoinRequestHandler {
     if (member === undefined) return errors.memberNotFound
     if (!member.isLearner) return undefined
     const why = whyNotVoter(id, autoChanges.facts())
-    if (why !== undefined) return failedPrecondition(why)
+    if (why !== undefined) return needsAbsent(why)
     const outcome = await changes.promoteHere(id)
     if (outcome.kind === 'refused') return outcome.status
     eventHistory.did('promoted a member that joined by itself', { 'promoted-member-id': hexId(id) })
@@ -158,3 +160,10 @@ const whyAmbiguous = (old: readonly MemberRecord[]): string | undefined =>
   old.length < 2 ? undefined : `${describeMembers(old)} have the same name or peer URL; remove those that are gone`
 
 const failedPrecondition = (message: string): Status => ({ code: Code.failedPrecondition, message })
+
+/** Refuses a change until more members are connected. No other refusal has this code, so it tells the joiner the cause. */
+const needsAbsent = (message: string): Status => ({ code: Code.aborted, message })
+
+/** Returns the code for the wait of a member whose request to join or to vote has this refusal. */
+export const joinWaitCode = (refusal: Status | undefined): WaitCode | undefined =>
+  refusal?.code === Code.aborted ? 'absent-members' : undefined

@@ -102,10 +102,10 @@ export class PeerQueries {
       const { status } = await network.query(id, rebuild, new quoratepeer.RebuildRequest(), requestTimeoutMs)
       const outcome = readQueryStatus(status, errors.memberNotFound)
       if (outcome === 'ok') {
-        logger.warn('a member whose data has diverged is rebuilding itself', fields)
+        logger.warn('a member whose data has diverged is rebuilding itself', { ...fields, event: 'data-at-risk' })
         return true
       }
-      logger.warn('a member whose data has diverged refused to rebuild itself', fields)
+      logger.warn('a member whose data has diverged refused to rebuild itself', { ...fields, event: 'data-at-risk' })
     } catch (error) {
       logger.warn('failed to have a member rebuild itself', { ...fields, error })
     }

@@ -95,6 +95,7 @@ export class MemberReplacements {
       'removed-member-id': hexId(oldId),
       'added-member-id': hexId(newId),
       'added-member-peer-urls': member.peerUrls,
+      event: 'data-at-risk',
     })
     const removed = old === undefined ? undefined : await autoChanges.remove(oldId)
     return removed ?? autoChanges.addLearner(member)

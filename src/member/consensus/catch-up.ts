@@ -164,7 +164,9 @@ export class CatchUp {
     this.#tidyRevision = store.compactRevision
     this.#reclaims++
     logger.info('defragmenting to free the space of replayed history', { 'db-size-bytes': store.allocatedBytes })
-    await reclaim().catch((error: unknown) => logger.warn('failed to reclaim disk space', { error }))
+    await reclaim().catch((error: unknown) =>
+      logger.warn('failed to reclaim disk space', { error, event: 'calls-refused' }),
+    )
     this.#reclaims--
   }
 }

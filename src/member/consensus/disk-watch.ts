@@ -140,6 +140,6 @@ export class DiskWatch {
     this.#stall = `disk stalled: a write to the ${file} has been unfinished for ${seconds} s`
     if (!isDue) return
     this.#reportedTick = this.#ticks
-    logger.warn('the disk has stalled', { file, 'oldest-write-seconds': seconds })
+    logger.warn('the disk has stalled', { file, 'oldest-write-seconds': seconds, event: 'slow-disk' })
   }
 }

@@ -51,7 +51,7 @@ export class PlacementReport {
     if (cause === 'links')
       return eventHistory.did('handing over because of bad links', { to, cause: this.#textOf(bad) })
     const fields = { cause, 'transferee-member-id': hexId(target) }
-    logger.warn('the disk holds the cluster back; transferring the leadership', fields)
+    logger.warn('the disk holds the cluster back; transferring the leadership', { ...fields, event: 'slow-disk' })
     eventHistory.did('handing over because of a slow disk', { to, cause })
   }
 

@@ -114,7 +114,11 @@ async function openAll(
     throw corrupt[0]!.error
   }
   for (const { directory, error } of corrupt) {
-    logger.warn('set a damaged store aside; its state is made again from the log', { error, 'applied-index': applied })
+    logger.warn('set a damaged store aside; its state is made again from the log', {
+      error,
+      'applied-index': applied,
+      event: 'data-at-risk',
+    })
     await directories.setAside(directory)
   }
   if (stores.length === 0) stores.push({ directory: 'store', backend: await directories.open('store') })

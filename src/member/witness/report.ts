@@ -73,8 +73,11 @@ export class WitnessReport {
     else if (event.step === 'released') eventHistory.did('released the witness; writes need both members', fields)
     else if (event.step === 'resigned') eventHistory.did('resigned, because the log has stalled', fields)
     else if (event.step === 'replaces')
-      logger.warn('somebody else has written to the witness; give each cluster its own prefix', { url })
-    else logger.warn('stopped serving alone, because the record of the witness was replaced', { url })
+      logger.warn('somebody else has written to the witness; give each cluster its own prefix', {
+        url,
+        event: 'setting',
+      })
+    else logger.warn('stopped serving alone, because the record of the witness was replaced', { url, event: 'setting' })
   }
 
   tick(nowMs: number): void {
@@ -94,7 +97,7 @@ export class WitnessReport {
     this.#unprotectedSinceMs ??= nowMs
     if (nowMs - this.#stateSinceMs < GRACE_MS || this.#warned === state) return
     this.#warned = state
-    logger.warn('the witness does not protect this member', { cause: this.view.text })
+    logger.warn('the witness does not protect this member', { cause: this.view.text, event: 'setting' })
   }
 
   #textOf(state: Exclude<WitnessState, 'resting' | 'protected'>): string {

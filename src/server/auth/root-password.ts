@@ -52,7 +52,7 @@ export function watchRootPassword(parts: RootPasswordParts): () => void {
     const matches = await hasher.matches(password, hash)
     const matchesAsReleased = !matches && released !== password && (await hasher.matches(released, hash))
     if (matchesAsReleased) logger.warn(AS_RELEASED, { remedy: 'set the visible text with `etcdctl user passwd root`' })
-    if (matches && password !== password.trim()) logger.warn(SPACES)
+    if (matches && password !== password.trim()) logger.warn(SPACES, { event: 'setting' })
     compared = { released, hash }
     return !matches && !matchesAsReleased
   }

@@ -67,6 +67,7 @@ export async function runDiskStep(
       if (isNewDirectory)
         logger.warn(
           'ignored --quorate-force-once, because the data directory is empty or just restored; to force it, give a new ID',
+          { event: 'setting' },
         )
       return writeTextAtomically(fs, memberDir, step.name, '')
     case 'cut tail':
@@ -79,7 +80,9 @@ export async function runDiskStep(
       return encryption!.create()
     case 'remove keyring':
       await removeKeyring(fs, memberDir)
-      return logger.warn('removed a keyring that had encrypted nothing; the data of this member stays plain')
+      return logger.warn('removed a keyring that had encrypted nothing; the data of this member stays plain', {
+        event: 'setting',
+      })
     case 'cancel replacement':
       return removeReplacementRecord(fs, memberDir)
     case 'set database aside': {
@@ -87,7 +90,11 @@ export async function runDiskStep(
       await whileLocked(fs, path, () => moveFile(fs, path, to))
       for (const dir of [memberDir, snapDir]) await fs.syncDirectory(dir)
       if (database.kind !== 'corrupt') return logger.info('set an unused database of etcd aside', { path: to })
-      return logger.warn('set a corrupt database of etcd aside', { path: to, error: database.error })
+      return logger.warn('set a corrupt database of etcd aside', {
+        path: to,
+        error: database.error,
+        event: 'data-at-risk',
+      })
     }
     case 'move log':
       return whileLocked(fs, path, () => moveLog(directory, parts))

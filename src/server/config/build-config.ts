@@ -56,6 +56,7 @@ export const buildConfig = (parts: ConfigParts, lines: DeferredLogLine[]): Serve
         'max-request-size': humanBytes(maxRequestBytes),
         'recommended-request-bytes': RECOMMENDED_REQUEST_BYTES,
         'recommended-request-size': humanBytes(RECOMMENDED_REQUEST_BYTES),
+        event: 'setting',
       }),
     )
   }

@@ -16,7 +16,9 @@ export const ignoredFlagWarnings = (commandLine: Settings, env: NodeJS.ProcessEn
       env[envVariableOf(name)] ? envVariableOf(name) : [],
     ].flat()
     const remedy = `set the key ${fileKeyOf(name)} in that file`
-    return given.map((setting) => line('warn', `${setting} is ignored because of the configuration file; ${remedy}`))
+    return given.map((setting) =>
+      line('warn', `${setting} is ignored because of the configuration file; ${remedy}`, { event: 'setting' }),
+    )
   })
 
 /** Returns warnings if the environment is meant for Bitnami's etcd image, and the equivalent flags are not set. */
@@ -42,6 +44,8 @@ export function openTelemetryWarnings(settings: Settings, env: NodeJS.ProcessEnv
   const variables = Object.keys(env).filter((name) => name.startsWith('OTEL_') && (env[name] ?? '') !== '')
   if (variables.length === 0 || !settings.get('enable-distributed-tracing')) return []
   return [
-    line('warn', `tracing ignores ${variables.sort().join(', ')}; only the --distributed-tracing flags configure it`),
+    line('warn', `tracing ignores ${variables.sort().join(', ')}; only the --distributed-tracing flags configure it`, {
+      event: 'setting',
+    }),
   ]
 }

@@ -129,14 +129,17 @@ class Loading {
     // An empty value, as from an unset shell variable, counts as an absent flag. Warn of it, because the member might
     // then restore more data than intended, or run without encryption or a password.
     for (const flag of FLAG_NAMES.filter((name) => isQuorateTextFlag(name) && settings.isSet(name))) {
-      if (settings.get(flag) === '') lines.push(line('warn', `--${flag} is empty, as from an unset variable`))
+      if (settings.get(flag) === '')
+        lines.push(line('warn', `--${flag} is empty, as from an unset variable`, { event: 'setting' }))
     }
     fillDefaultCluster(settings, platform.defaultHost(), lines)
     const start = this.#startValues(platform)
     if ('level' in start) return exit(1, { earlyLines: this.#early, logging, lines: [...lines, start] })
     if (settings.get('unsafe-no-fsync')) {
       lines.push(
-        line('warn', 'files are not synced (--unsafe-no-fsync): a crash of the machine loses acknowledged data'),
+        line('warn', 'files are not synced (--unsafe-no-fsync): a crash of the machine loses acknowledged data', {
+          event: 'setting',
+        }),
       )
     }
     const config = buildConfig({ settings, logging, ...start }, lines)
@@ -190,7 +193,8 @@ class Loading {
   /** Parses the flags that etcd parses only while it starts. Returns a fatal log line if one is invalid. */
   #startValues(platform: Platform): Pick<ConfigParts, 'authToken' | 'cluster' | 'retention'> | DeferredLogLine {
     const settings = this.#settings
-    const failedStart = (error: string): DeferredLogLine => line('fatal', 'discovery failed', { error })
+    const failedStart = (error: string): DeferredLogLine =>
+      line('fatal', 'discovery failed', { error, event: 'start-failed' })
     const early = startProblem(settings)
     if (early !== undefined) return failedStart(early)
     const authToken = parseAuthToken(settings.get('auth-token'), this.#lines)

@@ -61,13 +61,16 @@ const OTHER_WARNINGS = [
 
 /** One warning for each deprecated flag that was given. */
 export const deprecationLines = (settings: Settings): DeferredLogLine[] => {
-  const lines = OTHER_WARNINGS.filter(([name]) => settings.isSet(name)).map(([, text]) => line('warn', text))
+  const lines = OTHER_WARNINGS.filter(([name]) => settings.isSet(name)).map(([, text]) =>
+    line('warn', text, { event: 'setting' }),
+  )
   for (const name of FLAG_NAMES) {
     const { successor } = flagDefinition(name)
-    if (successor !== undefined && settings.isSet(name)) lines.push(line('warn', deprecationText(name, successor)))
+    if (successor !== undefined && settings.isSet(name))
+      lines.push(line('warn', deprecationText(name, successor), { event: 'setting' }))
     if (!isRemovedFlag(name) || !settings.isSet(name)) continue
     const error = unsupportedValue(settings, name)
-    if (error === undefined) lines.push(line('warn', `--${name} was removed and has no effect.`))
+    if (error === undefined) lines.push(line('warn', `--${name} was removed and has no effect.`, { event: 'setting' }))
     else lines.push(line('error', 'ignored a setting for a removed feature', { error }))
   }
   return lines

@@ -45,7 +45,7 @@ export class DirectorySwapGuard {
       if (this.#replaced === undefined)
         this.#logger.warn(
           'a directory of this member was moved or replaced; restart the member, unless it reports lost files',
-          { path },
+          { path, event: 'data-at-risk' },
         )
       this.#replaced = path
       return true

@@ -263,7 +263,10 @@ export class Disk implements DiskSizes {
     // A directory quota, unlike a user's, shows in the free space. So if little is free, treat it as a full disk.
     if (this.#isAtQuota || this.#freeBytes < inFlightMarginBytes(this)) return
     this.#isAtQuota = true
-    this.#parts.logger.warn('the disk quota is exceeded; the disk counts as full', { path: this.path })
+    this.#parts.logger.warn('the disk quota is exceeded; the disk counts as full', {
+      path: this.path,
+      event: 'disk-full',
+    })
   }
 
   #resize(): void {
@@ -283,6 +286,7 @@ export class Disk implements DiskSizes {
       path: this.#reservePath,
       'released-bytes': before - this.#reserveBytes,
       'reserve-bytes': this.#reserveBytes,
+      event: 'disk-full',
     })
     return this.#reserveBytes < before
   }

@@ -136,7 +136,11 @@ export class MissingFiles {
     for (const { file, fault } of found) {
       await file.renew?.()
       this.#seen.delete(file.path)
-      logger.warn('replaced a lost file; keep clean-ups away from this directory', { path: file.path, reason: fault })
+      logger.warn('replaced a lost file; keep clean-ups away from this directory', {
+        path: file.path,
+        reason: fault,
+        event: 'data-at-risk',
+      })
     }
   }
 

@@ -132,7 +132,9 @@ export class EmbeddedMember {
       if (state === undefined) return
       if (state !== 'lacks voters') hadVotersMs = systemClock.monotonicMs()
       else if (systemClock.monotonicMs() - hadVotersMs > ABSENT_VOTERS_MS_MAX)
-        return this.#logger.warn('this member refuses calls until it is promoted; start the other members')
+        return this.#logger.warn('this member refuses calls until it is promoted; start the other members', {
+          event: 'calls-refused',
+        })
       await pause(systemClock, READY_POLL_MS, signal).finally(stayAwake())
     }
   }

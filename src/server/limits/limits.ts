@@ -140,7 +140,8 @@ export class Limits {
       this.#warned.set(limit, { soft: -Infinity, hard: -Infinity, refused: limit.refused })
     }
     logger.info('loaded the limits', { path: this.#path, rules: rules.prefixes.length + rules.clients.length })
-    for (const doubt of rules.doubts) logger.warn('a rule of the limits may match nothing', doubt)
+    for (const doubt of rules.doubts)
+      logger.warn('a rule of the limits may match nothing', { ...doubt, event: 'setting' })
   }
 
   #measure(): void {
@@ -163,7 +164,7 @@ export class Limits {
         )
       return texts.length === 0 ? undefined : `${texts.join(', ')}; ${remedy}, or raise the limit`
     }
-    eventHistory.waits(SIZE_TASK, reached(false, 'delete keys (quorate du)'))
+    eventHistory.waits(SIZE_TASK, reached(false, 'delete keys (quorate du)'), 'size-limit')
     eventHistory.waits(RATE_TASK, reached(true, 'slow the client down (quorate top)'))
   }
 
@@ -172,7 +173,8 @@ export class Limits {
     if (clock.monotonicMs() < this.#unmatchedMs) return
     this.#unmatchedMs = Infinity
     const warn = (rules: readonly string[], cause: string): void => {
-      for (const rule of rules) logger.warn('a rule of the limits has matched nothing yet', { rule, cause })
+      for (const rule of rules)
+        logger.warn('a rule of the limits has matched nothing yet', { rule, cause, event: 'setting' })
     }
     warn(this.#prefixes?.unmatched ?? [], 'no key has its prefix; quorate du shows the prefixes')
     warn(this.#clients.unmatched, 'no such client has called this member; quorate top shows the clients')
@@ -189,8 +191,9 @@ export class Limits {
       if (level === undefined || nowMs - warned[level] < WARN_EVERY_MS) continue
       const client = this.#clients.busiestOf(limit)
       const fields = { rule, resource, used, limit: levels[level], ...(client && { client }) }
-      if (level === 'soft') logger.warn('a soft limit is exceeded', fields)
-      else logger.warn('a hard limit refuses requests', { ...fields, refused: refused - warned.refused })
+      if (level === 'soft') logger.warn('a soft limit is exceeded', { ...fields, event: 'setting' })
+      else
+        logger.warn('a hard limit refuses requests', { ...fields, refused: refused - warned.refused, event: 'setting' })
       Object.assign(warned, { [level]: nowMs, refused })
     }
   }

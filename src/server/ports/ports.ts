@@ -77,7 +77,7 @@ export async function openPorts(
     try {
       await port.open()
     } catch (error) {
-      if (endpoint === 'peer') logger.error('creating peer listener failed', { error })
+      if (endpoint === 'peer') logger.error('creating peer listener failed', { error, event: 'listener-failed' })
       throw error
     }
     // Closing sends GOAWAY and ends long-lived streams at once. Other calls get the request timeout to finish.

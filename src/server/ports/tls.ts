@@ -59,7 +59,8 @@ export async function openPeerTls(config: ServerConfig, parts: TlsParts): Promis
     const names = files.skipSanVerification ? undefined : systemNameLookup
     return { listen: listen && { ...listen, clientNames: names }, dial: dialSettings(files, used, config) }
   } catch (error) {
-    if (config.listenPeerUrls.some(isTls)) logger.error('creating peer listener failed', { error })
+    if (config.listenPeerUrls.some(isTls))
+      logger.error('creating peer listener failed', { error, event: 'listener-failed' })
     throw error
   }
 }

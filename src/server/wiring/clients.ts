@@ -91,6 +91,7 @@ function createProfiles({ config, env: { clock, logger, loadProfiler } }: StartC
   logger.warn('pprof is enabled', {
     path: PROFILES_PATH,
     risk: 'a profile needs no login, and pauses the member briefly',
+    event: 'setting',
   })
   return new PprofHandler({
     loadProfiler,

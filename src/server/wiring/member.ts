@@ -454,7 +454,7 @@ export class MemberWiring {
     const { rebuild } = this.#opened.choice
     if (!(error instanceof EntriesLost || error instanceof DiskLost) || rebuild === undefined) return onFatal(error)
     const message = 'the log of this member misses entries that it had acknowledged'
-    if (this.#context.config.selfHealing) logger.warn(message, { error })
+    if (this.#context.config.selfHealing) logger.warn(message, { error, event: 'data-at-risk' })
     else logger.error(message, { error, remedy: REPLACE_BY_HAND })
     void rebuild
       .planAfterLostEntries()

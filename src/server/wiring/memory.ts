@@ -21,10 +21,18 @@ export function reportBudget({ memory, logger }: ServerEnvironment): void {
   const fields = { limit: mib(limitBytes), source, 'key-index-limit': mib(indexMax.bytes) }
   logger.info('memory budget', fields)
   if (limitBytes < MEMORY_BYTES_MIN)
-    logger.warn('the member has less memory than it needs under load', { ...fields, needed: mib(MEMORY_BYTES_MIN) })
+    logger.warn('the member has less memory than it needs under load', {
+      ...fields,
+      needed: mib(MEMORY_BYTES_MIN),
+      event: 'low-memory',
+    })
   if (limitBytes > process.availableBytes) {
     const available = mib(process.availableBytes)
-    logger.warn(`--quorate-memory-limit exceeds the memory of the ${process.source}`, { ...fields, available })
+    logger.warn(`--quorate-memory-limit exceeds the memory of the ${process.source}`, {
+      ...fields,
+      available,
+      event: 'setting',
+    })
   }
 }
 

@@ -86,12 +86,17 @@ export async function sealOrReportPlainFiles(
         continue
       }
     } catch (error) {
-      logger.warn('failed to encrypt or remove a file', { path, error })
+      logger.warn('failed to encrypt or remove a file', { path, error, event: 'setting' })
     }
     if (count++ < NAMED_MAX) paths.push(path)
   }
   if (count === 0) logger.info('all data of this member is encrypted')
-  else logger.warn('these files may hold unencrypted data; remove them, or move them elsewhere', { paths, count })
+  else
+    logger.warn('these files may hold unencrypted data; remove them, or move them elsewhere', {
+      paths,
+      count,
+      event: 'setting',
+    })
 }
 
 interface Unencrypted {

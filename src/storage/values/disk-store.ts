@@ -310,7 +310,7 @@ export class DiskStore implements Backend {
     try {
       file?.markSuspect()
     } catch (failure) {
-      logger.warn('failed to mark a corrupt value file for the next start', { error: failure })
+      logger.warn('failed to mark a corrupt value file for the next start', { error: failure, event: 'data-at-risk' })
     }
     onCorruption(error)
   }

@@ -478,7 +478,7 @@ export class ValueFile {
     await fs.remove(path)
     const file = await fs.open(path, 'create')
     await file.write(index, 0).finally(() => file.close())
-    logger.warn('rebuilt a missing or corrupt index from its values', { path })
+    logger.warn('rebuilt a missing or corrupt index from its values', { path, event: 'data-at-risk' })
     return index
   }
 

@@ -54,7 +54,7 @@ export async function sealLog(
       if (later.length === 0 || later[0]!.index > applied) throw error
       const { snapshot } = (await recover(fs, directory, later, snapDirectory, logger, applied)).log
       if (snapshot === undefined || snapshot.index > applied) throw error
-      logger.warn('dropping corrupt segments that the log no longer needs', { error })
+      logger.warn('dropping corrupt segments that the log no longer needs', { error, event: 'data-at-risk' })
       return copy(later)
     }
   }

@@ -570,7 +570,8 @@ export class Wal implements LogStorage {
     this.#lastSyncBytes = this.#bytesSinceSync
     onSync?.(tookMs, this.#bytesSinceSync)
     this.#bytesSinceSync = 0
-    if (tookMs > SLOW_SYNC_MS) logger.warn('slow fdatasync', { took: formatMs(tookMs), 'expected-duration': '1s' })
+    if (tookMs > SLOW_SYNC_MS)
+      logger.warn('slow fdatasync', { took: formatMs(tookMs), 'expected-duration': '1s', event: 'slow-disk' })
   }
 
   #forgetWritten(): void {

@@ -135,7 +135,7 @@ export class LineQueue {
 
   /** Records a gap in the audit log because the changes of a revision could not be read. */
   lose(error: unknown): void {
-    this.#env.logger.warn('failed to read changes for the audit log', { error })
+    this.#env.logger.warn('failed to read changes for the audit log', { error, event: 'setting' })
     this.begin()
     this.#drop()
     this.#schedule(GATHER_MS)
@@ -192,7 +192,7 @@ export class LineQueue {
   readonly #warn = (): void => {
     this.#warnTimer = undefined
     if (this.#unreported === 0) return
-    this.#env.logger.warn('dropped audit lines', { dropped: this.#unreported })
+    this.#env.logger.warn('dropped audit lines', { dropped: this.#unreported, event: 'setting' })
     this.#unreported = 0
     if (this.#state === 'open') this.#warnTimer = this.#env.clock.after(WARN_MS, this.#warn)
   }
@@ -243,7 +243,11 @@ export class LineQueue {
       const { clock, logger } = this.#env
       if (this.#state !== 'closed' && clock.monotonicMs() - this.#failedMs >= WARN_MS) {
         this.#failedMs = clock.monotonicMs()
-        logger.warn('failed to write the audit log; its lines wait', { 'buffered-bytes': this.#bytes, error })
+        logger.warn('failed to write the audit log; its lines wait', {
+          'buffered-bytes': this.#bytes,
+          error,
+          event: 'setting',
+        })
       }
       return false
     }

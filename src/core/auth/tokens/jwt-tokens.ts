@@ -173,7 +173,7 @@ class JwtTokens implements AuthTokenProvider {
       const problem = String(error)
       if (problem === this.#problem) return
       this.#problem = problem
-      logger.warn('failed to load changed keys of JWT tokens; the former ones stay in use', { error })
+      logger.warn('failed to load changed keys of JWT tokens; the former ones stay in use', { error, event: 'setting' })
     } finally {
       this.#isReading = false
     }

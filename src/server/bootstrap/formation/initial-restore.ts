@@ -213,7 +213,12 @@ export class InitialRestore {
       await fs.rename(unrecorded, `${memberDir}/${RECORDED_ORDER}${id}`)
       this.#parts.eventHistory.did('recorded the restore in the archive', { from, id })
     } catch (error) {
-      logger.warn('failed to record the restore in the archive; the next start tries again', { from, id, error })
+      logger.warn('failed to record the restore in the archive; the next start tries again', {
+        from,
+        id,
+        error,
+        event: 'setting',
+      })
     }
   }
 

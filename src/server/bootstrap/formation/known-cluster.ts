@@ -264,6 +264,7 @@ export class KnownCluster implements LocalClusterRecords {
       {
         'initial-cluster-token': flag,
         'cluster-token': proven,
+        event: 'setting',
       },
     )
   }

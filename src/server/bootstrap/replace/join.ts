@@ -3,8 +3,16 @@
 
 import { type MemberId, NO_MEMBER, hexId } from '../../../base/index.js'
 import { type ServerConfig, urlTexts } from '../../config/index.js'
-import { Code, type EventHistory, type PeerEndpoint, PeerUnavailable, type Random, sleep } from '../../../env/index.js'
-import { readQueryStatus } from '../../../member/index.js'
+import {
+  Code,
+  type EventHistory,
+  type PeerEndpoint,
+  PeerUnavailable,
+  type Random,
+  type Status,
+  sleep,
+} from '../../../env/index.js'
+import { readQueryStatus, joinWaitCode } from '../../../member/index.js'
 import { type MemberRecord, computeMemberId, errors, quoratepeer } from '../../../proto/index.js'
 import { isRemovalReport } from '../../../net/index.js'
 import { type ExistingCluster, fetchClusterWithId } from '../existing-cluster.js'
@@ -58,7 +66,8 @@ export async function joinCluster(
     }
     if (outcome.kind === 'removed') record = await newRecord(existing, config, parts)
     // "Too many requests" only means that another member is joining right now, so it is not worth reporting.
-    else if (outcome.why !== errors.tooManyRequests.message) eventHistory.waits(TASK, outcome.why)
+    else if (outcome.status !== errors.tooManyRequests)
+      eventHistory.waits(TASK, outcome.why, joinWaitCode(outcome.status))
     if (outcome.kind !== 'silent') heardMs = clock.monotonicMs()
     else if (clock.monotonicMs() - heardMs >= GONE_MS) return eventHistory.waits(TASK, undefined)
     await sleep(clock, PAUSE_MS, signal)
@@ -120,7 +129,7 @@ type JoinOutcome =
   /** The requested ID was removed from the cluster, so a new one is needed. */
   | { readonly kind: 'removed' }
   /** The request should be repeated later. `silent` means that no member has responded. */
-  | { readonly kind: 'refused' | 'silent'; readonly why: string }
+  | { readonly kind: 'refused' | 'silent'; readonly why: string; readonly status?: Status }
 
 /** Asks all members at once: only the leader decides, and a repeated request changes nothing. */
 async function requestJoin(
@@ -149,7 +158,7 @@ async function requestJoin(
       const outcome = readQueryStatus(status, errors.memberNotFound)
       if (outcome === 'ok') return { kind: 'joined', members }
       if (outcome === errors.memberNotFound) return { kind: 'removed' }
-      if (outcome !== 'again') return { kind: 'refused', why: outcome.message }
+      if (outcome !== 'again') return { kind: 'refused', why: outcome.message, status: outcome }
     } catch (error) {
       // If `newId` has been removed, peers refuse the query itself instead of returning a status.
       if (isRemovalReport(error)) return { kind: 'removed' }

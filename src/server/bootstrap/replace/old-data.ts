@@ -110,8 +110,9 @@ const namesOf = (fs: FileSystem, { dir, kind }: OldFiles): Promise<string[]> =>
   listFiles(fs, dir, (name) => name !== LOG_RESERVE_FILE && isOwnPath(kind, name))
 
 function report(logger: Logger, dir: string, kept: string | undefined, hasRoom: boolean): void {
-  if (kept !== undefined) logger.warn('set old data aside', { path: kept })
-  else logger.warn('removed old data, which could not be kept', { path: dir, 'has-room': hasRoom })
+  if (kept !== undefined) logger.warn('set old data aside', { path: kept, event: 'data-at-risk' })
+  else
+    logger.warn('removed old data, which could not be kept', { path: dir, 'has-room': hasRoom, event: 'data-at-risk' })
 }
 
 /** Returns false if the change fails with `code`. */

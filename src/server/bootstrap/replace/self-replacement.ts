@@ -6,7 +6,7 @@ import { MEMBER_CATCH_UP_TIMEOUT_MS } from '../../../api/progress/index.js'
 import { NO_MEMBER, hexId, untilAborted } from '../../../base/index.js'
 import { pause } from '../../../env/index.js'
 import type { ServerConfig } from '../../config/index.js'
-import type { Member } from '../../../member/index.js'
+import { type Member, joinWaitCode } from '../../../member/index.js'
 import { errors } from '../../../proto/index.js'
 import type { ServerEnvironment } from '../../environment.js'
 import { copiedDiskError, configuredCluster } from '../copied-disk.js'
@@ -91,7 +91,7 @@ export class SelfReplacement {
 
   /** Has the cluster replace this member, whose data could not be opened. */
   async begin(corruption: Error): Promise<StepResults['replacement']> {
-    this.#env.logger.warn('the data of this member is corrupt', { error: corruption })
+    this.#env.logger.warn('the data of this member is corrupt', { error: corruption, event: 'data-at-risk' })
     await this.#eraseTicket()
     const record = await this.#plan('damaged')
     return record !== undefined && (await this.#replace(record)) === undefined ? undefined : 'refused'
@@ -183,7 +183,7 @@ export class SelfReplacement {
         )
       } else if (known !== undefined && isJoin) {
         const why = await member.cluster.becomeVoter()
-        if (why !== errors.tooManyRequests) eventHistory.waits(VOTE, why?.message)
+        if (why !== errors.tooManyRequests) eventHistory.waits(VOTE, why?.message, joinWaitCode(why))
       } else if (known !== undefined) {
         eventHistory.waits(VOTE, undefined)
         await member.cluster.promote(member.id)
@@ -209,6 +209,7 @@ export class SelfReplacement {
     logger.warn('rebuilding this member from the others', {
       'removed-member-id': hexId(record.oldId),
       'added-member-id': hexId(record.newId),
+      event: 'data-at-risk',
     })
     try {
       await untilAborted(signal, replaceMember(record, this.#parts, this.#config.requestTimeoutMs))
