@@ -33,7 +33,7 @@ export const equalBytes = (a: Uint8Array, b: Uint8Array): boolean => a.length ==
 
 /** Returns the same memory as a Buffer; nothing is copied. */
 export const bufferOf = (bytes: Uint8Array): Buffer =>
-  bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+  bytes instanceof Buffer ? (bytes as Buffer) : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
 
 /** Copies bytes into memory of their own: long-lived data must not keep its socket chunk or file block alive. */
 export const copyBytes = (bytes: Uint8Array): Uint8Array => {

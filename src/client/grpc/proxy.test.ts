@@ -3,6 +3,7 @@ import { type AddressInfo, connect, createServer } from 'node:net'
 import { text as textOf } from 'node:stream/consumers'
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
+import { matches } from '#support/match.js'
 import { openTunnel, proxyFor } from './proxy.js'
 
 const PROXY = 'http://proxy.test:3128'
@@ -120,7 +121,8 @@ t.test('a tunnel starts after the headers of a 200, and any other response is na
     await once(proxy.listen(0, '127.0.0.1'), 'listening')
     const socket = connect((proxy.address() as AddressInfo).port, '127.0.0.1')
     const opened = openTunnel(socket, new URL('http://u:p%40@proxy.test:3128'), 'db.test:1')
-    t.match(
+    matches(
+      t,
       await opened.then(
         () => textOf(socket),
         ({ message }: Error) => message,

@@ -390,6 +390,7 @@ t.test('a refusal names its cause, and changes nothing', async (t) => {
     ['create m4', /ca.key is missing/, remove('ca.key')],
     ['renew', /m2.peer.crt is missing. .* remove pki.m2/, remove('m2/peer.crt')],
     ['create m2=fd00::2', /m2.etcd.env is missing/, remove('m2/etcd.env')],
+    ['create m4', /m2.etcd.env has zero bytes/, write('m2/etcd.env', made.read('m2/etcd.env').replace(/./gs, '$&\0'))],
     ['create m4', /root.key has no usable key/, write('root.key', made.read('root.key').slice(0, 99))],
     ['renew', /ca.key is not the key of pki.ca.crt/, write('ca.key', made.read('root.key'))],
     ['renew --ca', /m1.server.crt comes from another CA/, (pki) => pki.writeCa([-1, 9])],
