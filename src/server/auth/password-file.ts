@@ -10,8 +10,6 @@ const FILE_BYTES_MAX = 64 * 1024
 export interface PasswordFile {
   /** The file's text as an editor shows it: decoded, and without the blank lines around it. */
   readonly password: string
-  /** The password as releases up to 0.3.0 read it: the whole file, except for a final line break. */
-  readonly released: string
   /** Set if `password` is unusable. The error is thrown only if root has yet to be created. */
   readonly refusal: StartFailed | undefined
 }
@@ -24,15 +22,12 @@ export async function readRootPassword(fs: Pick<FileSystem, 'readOperatorFile'>,
   const bytes = await fs.readOperatorFile(path, FILE_BYTES_MAX).catch((error: unknown) => {
     throw refused(error)
   })
-  const released = Buffer.from(bytes)
-    .toString()
-    .replace(/\r?\n$/, '')
-  if (released === '') throw refused(new Error(`${path} is empty`))
   const text = decodeStrictly(bytes)
+  if (text.ok && /^(?:\r?\n)?$/.test(text.value)) throw refused(new Error(`${path} is empty`))
   const lines = text.ok ? linesOf(text.value) : []
   const password = lines.filter((line) => line.trim() !== '').join('\n')
   const flaw = text.ok ? flawOf(password) : text.error
-  return { password, released, refusal: flaw === undefined ? undefined : refused(new Error(`${path} ${flaw}`)) }
+  return { password, refusal: flaw === undefined ? undefined : refused(new Error(`${path} ${flaw}`)) }
 }
 
 function flawOf(password: string): string | undefined {

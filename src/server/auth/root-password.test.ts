@@ -21,10 +21,7 @@ const start = async (file: string | undefined, stored: string) => {
       user: () => world.root,
     },
     hasher: { matches: async (password, hash) => (world.hashes++, password === Buffer.from(hash!).toString()) },
-    read: async () =>
-      world.file === undefined
-        ? Promise.reject(new Error('no such file'))
-        : { password: world.file, released: world.file },
+    read: async () => (world.file === undefined ? Promise.reject(new Error('no such file')) : { password: world.file }),
     clock,
     eventHistory: { did: () => undefined, waits: (_task, why = '') => void (world.wait = why) },
     logger: {

@@ -9,8 +9,6 @@ export const CHECK_EVERY_MS = 5_000
 const TASK = 'match the password of root'
 const MISMATCH = '--quorate-root-password-file does not match the password of root'
 const REMEDY = 'put the password that the data has into the file, or change it with `etcdctl user passwd root`'
-const AS_RELEASED =
-  'the password of root includes the byte order mark, UTF-16 or blank lines of --quorate-root-password-file, since an earlier release stored it so'
 const OFF = 'authentication is off in spite of --quorate-root-password-file: clients need no password'
 const OFF_REMEDY = 'run `etcdctl user add root`, `etcdctl user grant-role root root` and `etcdctl auth enable`'
 const SPACES = 'the password in --quorate-root-password-file starts or ends with white space, which is part of it'
@@ -18,7 +16,7 @@ const SPACES = 'the password in --quorate-root-password-file starts or ends with
 export interface RootPasswordParts {
   readonly authStore: Pick<AuthStore, 'enabled' | 'user'>
   readonly hasher: Pick<PasswordHasher, 'matches'>
-  readonly read: () => Promise<Pick<PasswordFile, 'password' | 'released'>>
+  readonly read: () => Promise<Pick<PasswordFile, 'password'>>
   readonly clock: Pick<Clock, 'every'>
   readonly eventHistory: EventHistory
   readonly logger: Pick<Logger, 'error' | 'warn' | 'info'>
@@ -32,7 +30,7 @@ export interface RootPasswordParts {
  */
 export function watchRootPassword(parts: RootPasswordParts): () => void {
   const { authStore, hasher, eventHistory, logger } = parts
-  let compared: { readonly released: string; readonly hash: Uint8Array | undefined } | undefined
+  let compared: { readonly password: string; readonly hash: Uint8Array | undefined } | undefined
   let differs = false
   let wasEnabled = true
   let state: 'idle' | 'checking' | 'ended' = 'idle'
@@ -46,15 +44,13 @@ export function watchRootPassword(parts: RootPasswordParts): () => void {
       compared = undefined
       return false
     }
-    const { password, released } = await parts.read()
+    const { password } = await parts.read()
     const hash = authStore.user(ROOT)?.password
-    if (compared?.released === released && compared.hash === hash) return differs
+    if (compared?.password === password && compared.hash === hash) return differs
     const matches = await hasher.matches(password, hash)
-    const matchesAsReleased = !matches && released !== password && (await hasher.matches(released, hash))
-    if (matchesAsReleased) logger.warn(AS_RELEASED, { remedy: 'set the visible text with `etcdctl user passwd root`' })
     if (matches && password !== password.trim()) logger.warn(SPACES, { event: 'setting' })
-    compared = { released, hash }
-    return !matches && !matchesAsReleased
+    compared = { password, hash }
+    return !matches
   }
   const report = (found: boolean): void => {
     if (state === 'ended') return

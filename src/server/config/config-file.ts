@@ -2,13 +2,12 @@
 
 import { type FileEntry, readDocument } from './file-schema.js'
 import { parseGates } from './feature-gates.js'
-import { type ParseResult, parseSuccess } from './go-number.js'
-import { FLAG_NAMES, type FlagName, fileKeyOf, isFlagName, isQuorateTextFlag, flagDefinition } from './flag-table.js'
+import { FLAG_NAMES, type FlagName, isQuorateTextFlag, flagDefinition } from './flag-table.js'
 import { sortedUnique } from './go-text.js'
 import { type ExitOutcome, type DeferredLogLine, exit, line } from './outcome.js'
 import type { Settings } from './settings.js'
 import { parseUrlList, urlTexts } from './urls.js'
-import { type YamlDialect, type YamlFile, parseYaml } from './yaml-document.js'
+import { parseYaml } from './yaml-document.js'
 
 /** Order in which etcd parses the URLs, with the name that its errors use for each. */
 const URL_KEYS: readonly (readonly [FlagName, string])[] = [
@@ -26,13 +25,13 @@ const URL_KEYS: readonly (readonly [FlagName, string])[] = [
  */
 export const applyConfigFile = (
   bytes: Uint8Array,
-  dialect: YamlDialect,
   settings: Settings,
   lines: DeferredLogLine[],
 ): string | ExitOutcome | undefined => {
-  const reading = readingOf(bytes, dialect)
-  if (!reading.ok) return reading.error
-  const { content, entries, unknown, error, ignoredLine } = reading.value
+  const file = parseYaml(bytes)
+  if (!file.ok) return file.error
+  const { content, ignoredLine } = file.value
+  const { entries, unknown, error } = readDocument(content)
   if (ignoredLine !== undefined) {
     const cause = 'it follows the closing brace, or is indented less than the first key'
     lines.push(line('warn', 'the rest of the configuration file is ignored, as in etcd', { line: ignoredLine, cause }))
@@ -42,7 +41,6 @@ export const applyConfigFile = (
     lines.push(line('warn', 'the configuration file has an unknown key, which is ignored', { key, ...meant }))
   }
   if (error !== undefined) return `error unmarshaling JSON: while decoding JSON: ${error}`
-  if (dialect === 'released') lines.push(...differenceLines(reading.value, readingOf(bytes, 'etcd')))
   const texts = new Map<FlagName, string>()
   for (const entry of entries) store(entry, settings, texts)
   // A key without a value often comes from an unset variable in a template. Mark it as set, so that it gets a warning.
@@ -68,33 +66,6 @@ export const applyConfigFile = (
     settings.put('cors', urlTexts(urls.value))
   }
   return undefined
-}
-
-type Reading = YamlFile & ReturnType<typeof readDocument>
-
-function readingOf(bytes: Uint8Array, dialect: YamlDialect): ParseResult<Reading> {
-  const file = parseYaml(bytes, dialect)
-  return file.ok ? parseSuccess({ ...file.value, ...readDocument(file.value.content) }) : file
-}
-
-/** Returns a warning for each key whose value etcd would parse differently from the dialect `released`. */
-function differenceLines(released: Reading, etcd: ParseResult<Reading>): DeferredLogLine[] {
-  if (!etcd.ok) return []
-  const valuesOf = ({ entries }: Reading) =>
-    new Map(entries.map(({ target, value }) => [target, JSON.stringify(value)]))
-  const [theirs, ours] = [valuesOf(etcd.value), valuesOf(released)]
-  const targets = [...new Set([...theirs.keys(), ...ours.keys()])]
-  return targets
-    .filter((target) => theirs.get(target) !== ours.get(target))
-    .map((target) => {
-      const key = isFlagName(target) ? fileKeyOf(target)! : target
-      const { line: number, isMerge } = released.placeOf(key.split('.'))
-      const cause = isMerge
-        ? 'in etcd a merge key (<<) overrides the keys before it; put it first'
-        : 'write a text in quotes, and a number in decimal'
-      const text = 'etcd reads a key of the configuration file otherwise; the value of earlier releases is kept'
-      return line('warn', text, { key, line: number, cause })
-    })
 }
 
 /** Whether the key exists in exactly this spelling, without a value. */

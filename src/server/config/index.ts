@@ -16,7 +16,7 @@ export {
   urlInequality,
 } from './new-cluster.js'
 export { MEMORY_BYTES_MIN, parseSize } from './memory-limit.js'
-export { type YamlDialect, parseYaml } from './yaml-document.js'
+export { parseYaml } from './yaml-document.js'
 export { BUILD_LINES, COMMAND_SUMMARIES, SERVER_VERSION, flagList } from './help.js'
 export { suggestionFor } from './suggestion.js'
 export { UNKNOWN_PLATFORM, loadConfig } from './load-config.js'

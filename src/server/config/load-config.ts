@@ -22,7 +22,6 @@ import { Settings } from './settings.js'
 import { startProblem, unsupportedFlagError } from './start-checks.js'
 import { UNSET_ADVERTISE, validate } from './validate.js'
 import { parseCluster } from './urls.js'
-import type { YamlDialect } from './yaml-document.js'
 
 /** Properties of the machine and the build on which the outcome depends. */
 export interface Platform extends RuntimeNames {
@@ -73,15 +72,9 @@ export const loadConfig = (
   } catch (error) {
     return loading.refuse(errorText(error))
   }
-  const outcomeIn = (dialect: YamlDialect): ConfigOutcome => {
-    // Start from new `Settings`: with a configuration file, the flags on the command line are ignored.
-    const fromFile = new Loading(argv, new Settings(), ignoredFlagWarnings(settings, env))
-    return fromFile.applyFile(path, bytes, dialect) ?? fromFile.finish(platform, env)
-  }
-  // Parse the file as releases up to 0.3.0 did, and as etcd does only if that fails. Otherwise an upgrade could change
-  // the meaning of a working file, such as its data directory.
-  const released = outcomeIn('released')
-  return released.kind === 'run' ? released : outcomeIn('etcd')
+  // Start from new `Settings`: with a configuration file, the flags on the command line are ignored.
+  const fromFile = new Loading(argv, new Settings(), ignoredFlagWarnings(settings, env))
+  return fromFile.applyFile(path, bytes) ?? fromFile.finish(platform, env)
 }
 
 /** Runs the loading steps that follow the parsing of the command line, and collects their log lines. */
@@ -111,8 +104,8 @@ class Loading {
     return this.#check(settings.get('discovery-srv-name') !== '', advertiseMissing, [])
   }
 
-  applyFile(path: string, bytes: Uint8Array, dialect: YamlDialect): ExitOutcome | undefined {
-    const ended = applyConfigFile(bytes, dialect, this.#settings, this.#lines)
+  applyFile(path: string, bytes: Uint8Array): ExitOutcome | undefined {
+    const ended = applyConfigFile(bytes, this.#settings, this.#lines)
     if (typeof ended === 'object') return ended
     if (ended !== undefined) return this.refuse(ended)
     const text =

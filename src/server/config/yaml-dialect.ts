@@ -1,6 +1,18 @@
 // Adapts the package `yaml`, which follows the specification, to what etcd's parser reads.
 
-import { CST, type Document, Lexer, type ScalarTag, type YAMLError, isMap, isScalar, visit } from 'yaml'
+import { isDeepStrictEqual } from 'node:util'
+import {
+  CST,
+  type Document,
+  Lexer,
+  type LineCounter,
+  type ScalarTag,
+  type YAMLError,
+  isMap,
+  isScalar,
+  visit,
+} from 'yaml'
+import { quote } from '../../base/index.js'
 
 /** Internals of `Lexer` that control indentation. They are private and may change, so a test compares with etcd. */
 interface LexerState extends Record<LexerStep, () => Generator<string, unknown>> {
@@ -72,7 +84,7 @@ function numberOf(text: string): bigint | number | undefined {
   return isFloat && Number.isFinite(Number(plain)) ? Number(plain) : undefined
 }
 
-/** Adjusts the values that etcd parses differently. For example, its merge key (`<<`) overrides the keys before it. */
+/** Adjusts the texts that etcd parses differently. */
 export function adaptValues(document: Document, text: string): void {
   visit(document, {
     Scalar: (_, node) => {
@@ -87,13 +99,37 @@ export function adaptValues(document: Document, text: string): void {
       )
         node.value = node.value.replace(/\n$/, '')
     },
-    Pair: (_, { key }) => {
-      const merge = isScalar(key) ? key.addToJSMap : undefined
-      if (!isScalar(key) || merge === undefined) return
-      key.addToJSMap = (context, map, value) => {
-        const merged = new Map<unknown, unknown>()
-        merge(context, merged, value)
-        if (map instanceof Map) for (const [name, item] of merged) map.set(name, item)
+  })
+}
+
+/**
+ * Makes `document.toJS` throw for a merge key (`<<`) that gives another value to a key above it.
+ * Differs: etcd takes the merged value, whereas YAML and 0.11.0 keep the one above. Either choice would give some
+ * members another `data-dir`, on which they would start empty.
+ */
+export function refuseOverridingMerges(document: Document, lines: LineCounter): void {
+  visit(document, {
+    Map: (_, { items }) => {
+      const lastAt = new Map(items.map(({ key }, i) => [isScalar(key) ? key.value : key, i]))
+      for (const [i, { key }] of items.entries()) {
+        const merge = isScalar(key) ? key.addToJSMap : undefined
+        if (!isScalar(key) || merge === undefined) continue
+        key.addToJSMap = (context, map, value) => {
+          if (!(map instanceof Map)) return
+          const merged = new Map<unknown, unknown>()
+          merge(context, merged, value)
+          for (const [name, item] of merged) {
+            const isSetBelow = (lastAt.get(name) ?? i) > i
+            if (!isSetBelow && map.has(name) && !isDeepStrictEqual(map.get(name), item)) {
+              const [{ line }, shown] = [lines.linePos(key.range?.[0] ?? 0), quote(String(name))]
+              throw new Error(
+                `line ${line}: the merge key (<<) overrides ${shown} above it in etcd, but not in quorate 0.11.0; ` +
+                  `write ${shown} below the merge key, with the value that this member has used`,
+              )
+            }
+            map.set(name, item)
+          }
+        }
       }
     },
   })

@@ -1,35 +1,24 @@
 // Parses YAML as etcd does: version 1.1 without dates and base-60 numbers, the first document, and only values with a
 // JSON form.
 
-import {
-  Composer,
-  type Document,
-  Lexer,
-  LineCounter,
-  Parser,
-  type ScalarTag,
-  type YAMLError,
-  isMap,
-  isScalar,
-} from 'yaml'
+import { Composer, type Document, LineCounter, Parser, type ScalarTag, type YAMLError } from 'yaml'
 import { errorText } from '../../base/index.js'
 import { type ParseResult, parseFailure, parseSuccess } from './go-number.js'
-import { GO_NUMBER, adaptValues, isAfterDocumentEnd, isToleratedByEtcd, lenientLexer } from './yaml-dialect.js'
+import {
+  GO_NUMBER,
+  adaptValues,
+  isAfterDocumentEnd,
+  isToleratedByEtcd,
+  lenientLexer,
+  refuseOverridingMerges,
+} from './yaml-dialect.js'
 import { decodeYaml } from './yaml-text.js'
 
-/**
- * Rules for parsing YAML. `etcd` imitates etcd's parser. `released` follows the specification, as releases up to 0.3.0
- * did, so that the files that they accepted keep their meaning.
- */
-export type YamlDialect = 'etcd' | 'released'
-
-export interface YamlFile {
+interface YamlFile {
   /** Maps as `Map`, integers as bigint; null for an empty file. */
   readonly content: unknown
   /** Number of the first ignored line, if etcd would stop reading before the end of the file. */
   readonly ignoredLine?: number | undefined
-  /** Returns the line of the key at this path, or of the merge key that may override it. */
-  readonly placeOf: (path: readonly string[]) => { readonly line: number; readonly isMerge: boolean }
 }
 
 /** Limit of the resolved aliases per document, which guards against files that explode when expanded. */
@@ -62,41 +51,42 @@ const OCTAL: ScalarTag = {
 
 /**
  * Parses a YAML file. `isStrict` refuses what etcd silently drops: duplicate keys, further documents, trailing text.
+ * It is for files that etcd never reads, so a merge key (`<<`) overrides no key there, as YAML specifies.
  */
-export function parseYaml(bytes: Uint8Array, dialect: YamlDialect, { isStrict = false } = {}): ParseResult<YamlFile> {
+export function parseYaml(bytes: Uint8Array, { isStrict = false } = {}): ParseResult<YamlFile> {
   const failure = (why: string) => parseFailure(`error converting YAML to JSON: ${why}`)
   const text = decodeYaml(bytes)
   if (!text.ok) return failure(`yaml: ${text.error}`)
   try {
     const lines = new LineCounter()
-    const documents = documentsOf(text.value, dialect, isStrict, lines)
+    const documents = documentsOf(text.value, isStrict, lines)
     const { value: document } = documents.next()
-    if (document === undefined) return parseSuccess({ content: null, placeOf: () => ({ line: 1, isMerge: false }) })
+    if (document === undefined) return parseSuccess({ content: null })
     const hasMore = isStrict && [...documents].some((other) => other.toJS({ maxAliasCount: ALIASES_MAX }) !== null)
-    const first = document.errors.find((error) => dialect === 'released' || !isToleratedByEtcd(error))
+    const first = document.errors.find((error) => !isToleratedByEtcd(error))
     const line = first && lines.linePos(first.pos[0]).line
-    const isIgnored =
-      dialect === 'etcd' && !isStrict && first !== undefined && isAfterDocumentEnd(document, first, text.value)
+    const isIgnored = !isStrict && first !== undefined && isAfterDocumentEnd(document, first, text.value)
     const problem =
       first && !isIgnored ? `line ${line}: ${WORDS[first.code] ?? first.message.split('\n')[0]}` : undefined
     const why = directiveProblem(document) ?? problem ?? (hasMore ? 'more than one document' : undefined)
     if (why !== undefined) return failure(`yaml: ${why}`)
-    if (dialect === 'etcd') adaptValues(document, text.value)
+    adaptValues(document, text.value)
+    if (!isStrict) refuseOverridingMerges(document, lines)
     const content: unknown = document.toJS({ mapAsMap: true, maxAliasCount: ALIASES_MAX })
     const unfit = jsonProblem(content)
     if (unfit !== undefined) return failure(unfit)
-    return parseSuccess({ content, ignoredLine: line, placeOf: (path) => placeIn(document, path, lines) })
+    return parseSuccess({ content, ignoredLine: line })
   } catch (error) {
     return failure(`yaml: ${errorText(error)}`)
   }
 }
 
-function documentsOf(text: string, dialect: YamlDialect, isStrict: boolean, lines: LineCounter) {
+function documentsOf(text: string, isStrict: boolean, lines: LineCounter) {
   function* tokens() {
     const parser = new Parser(lines.addNewLine)
     lines.addNewLine(0)
     let count = 0
-    for (const lexeme of (dialect === 'etcd' ? lenientLexer() : new Lexer()).lex(text)) {
+    for (const lexeme of lenientLexer().lex(text)) {
       // `isStrict` needs no token limit, because its callers accept only much smaller files.
       if (!isStrict && /^[^\s#]/.test(lexeme) && ++count > TOKENS_MAX)
         throw new Error(`the file is larger than ${TOKENS_MAX} tokens`)
@@ -110,7 +100,7 @@ function documentsOf(text: string, dialect: YamlDialect, isStrict: boolean, line
     uniqueKeys: isStrict,
     logLevel: 'silent',
     customTags: (tags) => [
-      ...(dialect === 'etcd' ? [GO_NUMBER] : []),
+      GO_NUMBER,
       OCTAL,
       ...tags.filter(
         (tag) => typeof tag === 'string' || (tag.tag !== 'tag:yaml.org,2002:timestamp' && tag.format !== 'TIME'),
@@ -123,21 +113,6 @@ function directiveProblem(document: Document.Parsed): string | undefined {
   const { explicit, version } = document.directives.yaml
   if (explicit === true && version !== '1.1') return 'found incompatible YAML document'
   return document.warnings.some(({ code }) => code === 'BAD_DIRECTIVE') ? 'found unknown directive name' : undefined
-}
-
-function placeIn(document: Document.Parsed, path: readonly string[], lines: LineCounter) {
-  let place = { line: 1, isMerge: false }
-  let node: unknown = document.contents
-  for (const name of path) {
-    const pair = (isMap(node) ? node.items : []).findLast(
-      ({ key }) => isScalar(key) && (key.addToJSMap !== undefined || String(key.value).toLowerCase() === name),
-    )
-    if (!isScalar(pair?.key)) break
-    place = { line: lines.linePos(pair.key.range?.[0] ?? 0).line, isMerge: pair.key.addToJSMap !== undefined }
-    if (place.isMerge) break
-    node = pair.value
-  }
-  return place
 }
 
 /** Returns etcd's error for a value without a JSON form. The parser's own recursion limits the depth. */

@@ -15,7 +15,7 @@ import {
   quote,
 } from '../../base/index.js'
 import { CLIENT_TEXT_MAX, type ClientName } from '../../telemetry/activity/index.js'
-import { type YamlDialect, parseSize, parseYaml } from '../config/index.js'
+import { parseSize, parseYaml } from '../config/index.js'
 import { type IpNetwork, parseNetwork } from './network.js'
 
 /** Maximum number of rules for clients, because every call is compared with each of them. */
@@ -65,8 +65,7 @@ class WrongRule extends Error {}
 type Fields = ReadonlyMap<unknown, unknown>
 
 export function parseRules(bytes: Uint8Array): ParseResult<Rules> {
-  const released = rulesIn(bytes, 'released')
-  const rules = released.ok ? released : rulesIn(bytes, 'etcd')
+  const rules = rulesIn(bytes)
   if (rules.ok) return rules
   // Give a better error for a number such as `100,000`. Within { }, YAML splits it at the comma, and the error would be
   // about an unknown field "0".
@@ -75,8 +74,8 @@ export function parseRules(bytes: Uint8Array): ParseResult<Rules> {
   return i < 0 ? rules : parseFailure(`line ${i + 1}: a number has a comma; write it as in 100000 or 1536MiB`)
 }
 
-function rulesIn(bytes: Uint8Array, dialect: YamlDialect): ParseResult<Rules> {
-  const document = parseYaml(bytes, dialect, { isStrict: true })
+function rulesIn(bytes: Uint8Array): ParseResult<Rules> {
+  const document = parseYaml(bytes, { isStrict: true })
   if (!document.ok) return parseFailure(document.error.replace(/^error converting YAML to JSON: /, ''))
   const { content } = document.value
   if (content !== null && !(content instanceof Map))

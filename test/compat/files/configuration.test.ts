@@ -4,6 +4,7 @@ import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { parseRules } from '#src/server/limits/rules.js'
 import { seededRandom, seedsToRun } from '#support/base.js'
 import { matches } from '#support/match.js'
 import { errorOf, mustRun } from '#support/server/config.js'
@@ -37,9 +38,10 @@ const PROBES = [
   `${KEY}: 'a\nb'\n`,
   `${KEY}:\n#old\n  a\n`,
   `${KEY}: >\n  a\n  b\n`,
-  `common: &common\n  ${KEY}: merged\n${KEY}: own\n<<: *common\n`,
+  `common: &common\n  ${KEY}: merged\n${KEY}: merged\n<<: *common\n`,
   `common: &common\n  ${KEY}: merged\n<<: *common\n${KEY}: own\n`,
-  `one: &one {${KEY}: a}\ntwo: &two {${KEY}: b}\n${KEY}: own\n<<: [*one, *two]\n`,
+  `one: &one {${KEY}: a}\ntwo: &two {${KEY}: b}\n<<: [*one, *two]\n`,
+  `one: &one {${KEY}: a}\n${KEY}: b\n<<: *one\n${KEY}: c\n`,
 ]
 const NEIGHBOURS = [
   ...['', '# a comment\n', 'name: e1\n', 'data-dir: .\n', 'max-wals: 0XA\n', 'log-outputs: [\nstderr\n]# comment\n'],
@@ -78,14 +80,32 @@ const warningsOf = (file: string) =>
     message.includes('configuration file') && 'line' in fields ? fields : [],
   )
 
-t.test('a file that earlier releases read keeps its values, and a warning names the line', async (t) => {
-  const merged = 'common: &common\n  data-dir: /merged\ndata-dir: /own\n<<: *common\n'
-  t.equal(mustRun({ file: merged }).config.dataDir, '/own')
-  matches(t, warningsOf(merged), [{ key: 'data-dir', line: 4, cause: /merge key/ }])
-  t.equal(mustRun({ file: '\nname: 0X1F\n' }).config.name, '0X1F')
-  matches(t, warningsOf('\nname: 0X1F\n'), [{ key: 'name', line: 2 }])
-  t.same(warningsOf('common: &common\n  data-dir: /merged\n<<: *common\ndata-dir: /own\n'), [])
-  t.equal(mustRun({ file: `${merged}name: e1\n` }).config.dataDir, '/merged', 'no release has started with this one')
+t.test('refuses a merge key that overrides a key above it, until that key is written below it', async (t) => {
+  const anchors = 'one: &one {data-dir: /one}\ntwo: &two {data-dir: /two}\n'
+  for (const above of ['data-dir: /own', '<<: *two']) {
+    for (const merge of ['*one', '[*one, *two]', '{data-dir: /one}']) {
+      const file = `${anchors}${above}\n<<: ${merge}\n`
+      t.match(errorOf({ file }), /line 4: the merge key \(<<\) overrides "data-dir" .* write "data-dir" below/, file)
+      t.equal(mustRun({ file: `${file}data-dir: /own\n` }).config.dataDir, '/own')
+    }
+  }
+  t.match(
+    errorOf({ file: 'socket-options:\n  reuse-port: true\n  <<: {reuse-port: false}\n' }),
+    /line 3: .*"reuse-port"/,
+  )
+  t.equal(mustRun({ file: `${anchors}data-dir: /one\n<<: *one\n` }).config.dataDir, '/one', 'an equal value passes')
+})
+
+t.test('unquoted text that is a number in Go is read as in etcd', async (t) => {
+  t.same(
+    ['0X1F', '"0X1F"'].map((name) => mustRun({ file: `name: ${name}\n` }).config.name),
+    ['31', '0X1F'],
+  )
+})
+
+t.test('in a limits file, which etcd does not read, a key wins over a merge key below it', async (t) => {
+  const file = 'a: &a {prefix: /a, keys: {hard: 1}}\nb: {prefix: /b, <<: *a}\n'
+  matches(t, parseRules(Buffer.from(file)), { value: { prefixes: [{ prefix: '/a' }, { prefix: '/b' }] } })
 })
 
 t.test('a warning names the line from which on a file is ignored', async (t) => {

@@ -262,7 +262,7 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
     const { must, sets, set } = await namespace(t, 'manifest')
     const manifest = parse(must(`template etcd ${CHART} --show-only=templates/statefulset.yaml`)) as object
     await api.call('POST', sets, { ...manifest, metadata: { name: 'etcd' } })
-    must(`upgrade --install etcd ${CHART} --take-ownership`)
+    must(`upgrade --install etcd ${CHART} --take-ownership --force-conflicts`)
     matches(t, await set(), { metadata: { annotations: { 'meta.helm.sh/release-name': 'etcd' } } })
   })
 })
