@@ -35,6 +35,7 @@ export const PROBLEMS = {
   'limits-file-invalid': ['The limits file is wrong', 'diagnose.md#set-limits'],
   'witness-alone': ['One member serves alone', 'witness.md#while-one-member-is-alone'],
   'witness-unprotected': ['The witness does not protect a member', 'witness.md#when-the-pair-is-not-protected'],
+  'older-member': ['A member runs an older release', 'upgrade.md#from-older-releases'],
   'older-etcd': ['An etcd member checks fewer permissions', 'migration.md#releases-of-etcd-that-need-care'],
   'backup-silent': ['The archiver has fallen silent', 'cluster.md#the-state-of-the-backup'],
   'backup-failing': ['The backup fails', 'backup.md#monitor-the-archiver'],

@@ -45,7 +45,7 @@ t.test('a learner that asks for its promotion learns the reason for a refusal or
   t.equal(await reasonFor(new PeerUnavailable('down')), errors.noLeader)
   matches(t, await reasonFor(new PeerUnavailable('unknown', { cause: { code: Code.unimplemented } })), {
     code: Code.failedPrecondition,
-    message: 'the leader runs a release that does not support automatic joining',
+    message: 'the leader runs etcd, which promotes nobody by itself',
   })
   await t.rejects(reasonFor(new TypeError('a bug')), TypeError)
 })

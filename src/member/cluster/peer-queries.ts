@@ -12,9 +12,9 @@ export type PeerHash =
 
 export type PeerVersions = Pick<quoratepeer.VersionResponse, 'server' | 'supported'>
 
-const OLD_LEADER: Status = {
+const ETCD_LEADER: Status = {
   code: Code.failedPrecondition,
-  message: 'the leader runs a release that does not support automatic joining',
+  message: 'the leader runs etcd, which promotes nobody by itself',
 }
 
 export interface PeerQueriesOptions {
@@ -89,7 +89,7 @@ export class PeerQueries {
       return outcome === 'again' ? errors.noLeader : outcome
     } catch (error) {
       if (!(error instanceof PeerUnavailable)) throw error
-      return error.code === Code.unimplemented ? OLD_LEADER : errors.noLeader
+      return error.code === Code.unimplemented ? ETCD_LEADER : errors.noLeader
     }
   }
 

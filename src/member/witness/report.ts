@@ -121,7 +121,7 @@ export class WitnessReport {
       case 'requests fail':
         return `a failure of ${partner} would stop it, because the witness cannot be used: ${requests.failure}`
       case 'partner lacks witness':
-        return `the witness is not used: ${partner} runs without --quorate-witness, or runs etcd or a release before 0.11.0`
+        return `the witness is not used: ${partner} runs without --quorate-witness, or runs etcd`
       case 'partner lacks ticket':
         return `${partner} has not confirmed the record in ${url}; its own status says why`
       case 'other record':

@@ -45,6 +45,7 @@ import { lowDiskProblems } from '../disk/low-disks.js'
 import { MissingFiles } from '../disk/missing-files.js'
 import { memberOptions } from '../member-options.js'
 import { type IndexGuard, limitIndex, meterMember, releaseUnused } from './memory.js'
+import { OlderMembers } from './older-members.js'
 import { startPeerUrlUpdater } from '../bootstrap/peer-url-updater.js'
 import { peerEndpoints } from '../ports/endpoints.js'
 import {
@@ -86,6 +87,7 @@ interface Opened {
   readonly tickets: TicketStorage | undefined
   /** etcd's database file; undefined for a member whose directory etcd cannot take over. */
   readonly keptDatabase: KeptDatabase | undefined
+  readonly olderMembers: OlderMembers
 }
 
 export class MemberWiring {
@@ -147,10 +149,12 @@ export class MemberWiring {
   ): Promise<MemberWiring> {
     const { config, env, dataDir, dial, tracing, resources } = context
     const { backend, openedLog, state } = data
-    const network = createNetwork(config, env, data, dial, tracing, {
+    const olderMembers = new OlderMembers(context.eventHistory, () => ({ member: wiring.member, network }))
+    const network: RaftNetwork = createNetwork(config, env, data, dial, tracing, {
       origin: dataDir.origin,
       hasServed: (id) => wiring.member.cluster.servedVoters.has(id),
       onOtherOrigin: (...met) => wiring.#onOtherOrigin(...met),
+      ...olderMembers.networkHooks,
     })
     const versionMark = await dataDir.openVersionMark()
     const hasTickets = context.witnessStore !== undefined && dataDir.isOnDisk
@@ -160,7 +164,7 @@ export class MemberWiring {
     const wiring: MemberWiring = new MemberWiring(
       context,
       data,
-      { choice, login, network, versionMark, tickets, keptDatabase },
+      { choice, login, network, versionMark, tickets, keptDatabase, olderMembers },
       owner,
     )
     return wiring
@@ -188,6 +192,7 @@ export class MemberWiring {
       ...this.#indexGuard.problems(),
       ...(limits?.problems ?? []),
       ...(warning === undefined ? [] : [memberProblem('older-etcd', warning)]),
+      ...this.#opened.olderMembers.problems,
       ...this.backups.problems,
     ]
   }
@@ -215,6 +220,7 @@ export class MemberWiring {
     Object.assign(openedLog.recovered, { entries: [] })
     this.#connect(this.#servePeerPort())
     await choice.openMember(member)
+    this.#opened.olderMembers.onStarted()
     if (keptDatabase !== undefined && !member.isClosing) await untilAborted(env.signal, keptDatabase.firstFile())
   }
 

@@ -75,7 +75,7 @@ t.test('shows a cluster as a table', async (t) => {
     'Links',
     '  m1 cannot dial m2 at http://old:2380: i/o timeout. Messages travel through connections that m2 dials',
     '  m1 cannot dial m3 at http://m3:2380: connection refused. No messages travel',
-    '  unknown between m2 and m4: etcd and older releases do not report their links',
+    '  unknown between m2 and m4: etcd does not report its links',
     '',
     'Can be stopped now',
     '  m1: no, too few',

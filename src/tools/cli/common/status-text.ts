@@ -149,7 +149,7 @@ const linkText = ({ from, to, urls, error, works, detour }: BrokenLink): string 
 
 const unknownText = ({ unknownLinks }: ClusterState): string[] => {
   const pairs = unknownLinks.map((pair) => pair.join(' and ')).join(', ')
-  return pairs === '' ? [] : [`unknown between ${pairs}: etcd and older releases do not report their links`]
+  return pairs === '' ? [] : [`unknown between ${pairs}: etcd does not report its links`]
 }
 
 /** Returns the lines of "Can be stopped now". Members with the same answer and reason share a line. */
