@@ -221,7 +221,7 @@ export class BackupReports implements BackupListener {
     try {
       this.#learn(await this.#parts.ask(id, this.#news()))
     } catch (error) {
-      // A voter that runs etcd or an older release passes on no reports. The archiver may be connected to that voter,
+      // A voter that runs etcd passes on no reports. The archiver may be connected to that voter,
       // so its silence does not mean that it is down.
       const mayHide = !isLearner && error instanceof PeerUnavailable && error.code === Code.unimplemented
       if (mayHide) for (const report of this.#reports) report.silentMs = 0

@@ -21,7 +21,7 @@ export function setLeaderState(message: Message, ticksWithoutQuorum: number): vo
   message.rejectHint = toIndex(1 + ticksWithoutQuorum)
 }
 
-/** Whether the sending leader drops proposals that were forwarded in another term. Release 0.1.0 and etcd do not. */
+/** Whether the sending leader drops proposals that were forwarded in another term. etcd does not. */
 export const bindsProposalsToTerm = ({ rejectHint }: Message): boolean => rejectHint >= 1
 export const ticksWithoutQuorumOf = ({ rejectHint }: Message): number => Math.max(0, rejectHint - 1)
 

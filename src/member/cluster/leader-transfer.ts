@@ -75,7 +75,7 @@ export class LeaderTransfer {
    * election timeout. If only one voter remains and misses the removal's commit, it would even wait forever for the
    * removed member's vote. Differs: etcd removes a leader without a transfer.
    *
-   * A follower's choice counts only with a leader that runs etcd or a release before 0.11.0. Others choose themselves.
+   * A follower's choice counts only with a leader that runs etcd. Others choose themselves.
    */
   async beforeRemoval(id: MemberId): Promise<boolean> {
     const { leadership, electionMs, placement } = this.#host

@@ -205,7 +205,7 @@ export class RaftDriver {
 
   /**
    * Reports whether the entries of a forwarded proposal are small enough to be sent to the other members. The sender
-   * may not have checked: etcd and earlier releases do not know the size limits of the others.
+   * may not have checked: etcd does not know our size limit.
    */
   #isCarried({ entries }: raftpb.Message): boolean {
     for (let i = 0; i < entries.length; i++) if (this.#peers.carries?.(entries[i]!.data.length) === false) return false

@@ -4,7 +4,7 @@
 //    renewal.
 // 2. The leader answers what it can at once. A lease that is unknown, expired or checkpointed would stall the others,
 //    so it gets no result, and is asked for alone.
-// 3. A leader of etcd or of a release before 0.5.0 knows no batches. For the rest of its term, each lease goes alone.
+// 3. An etcd leader knows no batches. For the rest of its term, each lease goes alone.
 //
 // Invariant: a call is never merged with one that was already sent. The leader could have restarted the TTL before the
 // client asked, and the lease would end earlier than the client expects (lease-forwarder.test.ts).

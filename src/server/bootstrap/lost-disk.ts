@@ -3,7 +3,7 @@
 // Such a member has forgotten its votes and the entries that it acknowledged. So while its log is empty, a peer's Raft
 // messages are delivered only after that peer has confirmed that it does not know this ID as a voter that has served.
 // Without messages, the member grants no vote, wins no election and acknowledges nothing. A peer confirms that in its
-// handshake. etcd and releases before 0.6.0 do not, so their member list is fetched at their first message.
+// handshake. etcd does not, so its member list is fetched at its first message.
 //
 // Differs: etcd asks only at its start, and votes if nobody has responded then.
 //

@@ -162,7 +162,7 @@ export interface Scenario {
   readonly outage: Outage | undefined
   /** Follows `outage`, and meets what the members remember of it. */
   readonly nextOutage: Outage | undefined
-  /** The first machine tells its peers only what release 0.3.0 does. */
+  /** The first machine takes no part in fast failover, like etcd. */
   readonly hasOldMember: boolean
   /** The members redirect clients, and the workloads behave like Go's client. */
   readonly redirects: boolean
