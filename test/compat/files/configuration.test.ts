@@ -96,11 +96,9 @@ t.test('refuses a merge key that overrides a key above it, until that key is wri
   t.equal(mustRun({ file: `${anchors}data-dir: /one\n<<: *one\n` }).config.dataDir, '/one', 'an equal value passes')
 })
 
-t.test('unquoted text that is a number in Go is read as in etcd', async (t) => {
-  t.same(
-    ['0X1F', '"0X1F"'].map((name) => mustRun({ file: `name: ${name}\n` }).config.name),
-    ['31', '0X1F'],
-  )
+t.test('text that is a number in Go is refused until it is quoted', async (t) => {
+  t.match(errorOf({ file: 'name: 0X1F\n' }), /cannot unmarshal number into .*name/)
+  t.equal(mustRun({ file: 'name: "0X1F"\n' }).config.name, '0X1F')
 })
 
 t.test('in a limits file, which etcd does not read, a key wins over a merge key below it', async (t) => {
