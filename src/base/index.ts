@@ -37,6 +37,7 @@ export {
 export { warnOfPem } from './pem-warnings.js'
 export { poison } from './poison.js'
 export { quote, quotedCharacter } from './quote.js'
+export * from './revision-bump.js'
 export { RingQueue } from './ring-queue.js'
 export { SerialQueue } from './serial-queue.js'
 export { printableKey, printableValue } from './terminal-text.js'

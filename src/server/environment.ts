@@ -58,13 +58,15 @@ export interface Archives {
    */
   contentOf(from: string): Promise<string>
   /**
-   * Writes the archive's state to a snapshot file at `path`, and returns the archived revision. The file gets a higher
-   * revision than any that clients can have seen. Before anything is written, `checkEnd` is called with the time up to
-   * which the archive is complete, and may throw.
+   * Writes the archive's state to a snapshot file at `path`, and returns the archived revision. By default, the file gets
+   * a higher revision than any that clients can have seen. Before anything is written, `checkEnd` is called with the
+   * time up to which the archive is complete, and may throw.
    * @throws Error if a part that it needs is missing or corrupt
    */
   saveState(
-    source: Pick<ServerConfig, 'restoreFrom' | 'restoreToTimeMs' | 'encryptionKeys'>,
+    source: Pick<ServerConfig, 'restoreFrom' | 'restoreToTimeMs' | 'encryptionKeys'> & {
+      readonly flags: Pick<ServerConfig['flags'], 'quorate-bump-revision'>
+    },
     path: string,
     env: Pick<ServerEnvironment, 'fs' | 'logger'>,
     checkEnd: (endMs: number) => void,

@@ -95,7 +95,7 @@ async function stateInSnapshot(...source: string[]): Promise<object> {
   const directory = workbench.directory()
   const [path, dataDir] = [join(directory, 'snapshot.db'), join(directory, 'data')]
   await mustRun('snapshot', 'save', path, ...source)
-  await mustRun('snapshot', 'restore', path, `--data-dir=${dataDir}`)
+  await mustRun('snapshot', 'restore', path, `--data-dir=${dataDir}`, '--bump-revision=0')
   const restored = await workbench.start('quorate', { dataDir, flags: FLAGS })
   return stateOf(restored).finally(() => restored.kill())
 }

@@ -22,17 +22,10 @@ import {
 import type { LeaseTtls } from './lease-log.js'
 import type { KeyChange } from './revisions.js'
 
-/** Prefix of all keys of Kubernetes. */
-const KUBERNETES = Buffer.from('/registry/')
 /** TTL that is assumed for a lease which ended before the archiver could request its TTL. */
 const UNKNOWN_TTL_SECONDS = 60
 /** Default for the largest history that is kept, in bytes of its rows. */
 export const HISTORY_BYTES_MAX = 256 * 1024 * 1024
-/**
- * Default increase of the revision when Kubernetes data is restored. It must exceed the number of revisions that
- * clients saw after the restored point, or they would keep stale caches. The value is the one in etcd's manual.
- */
-const KUBERNETES_BUMP = 1_000_000_000
 
 export interface MergeSource {
   readonly database: EtcdDatabase
@@ -45,17 +38,13 @@ export interface MergeSource {
   ttlOf(id: LeaseId): number | undefined
   /** A history with more bytes is compacted. */
   readonly historyBytesMax: number
-  /**
-   * Amount by which the revision will be raised, which compacts the history. Undefined means `KUBERNETES_BUMP` if there
-   * are Kubernetes keys, and otherwise 0.
-   */
-  readonly bumpRevision: number | undefined
+  /** Amount by which the revision will be raised. Any but 0 compacts the history. */
+  readonly bumpRevision: number
 }
 
 export interface MergedState extends StoredState {
   /** The history was dropped, so the restored cluster refuses reads and watches of earlier revisions. */
   readonly isCompacted: boolean
-  readonly isKubernetes: boolean
   readonly isAuthEnabled: boolean
   /** Amount by which the writer of the state still has to raise the revision. */
   readonly bumpRevision: number
@@ -66,12 +55,10 @@ export interface MergedState extends StoredState {
 }
 
 export const mergeState = async (source: MergeSource): Promise<MergedState> => {
-  const { database, revision, historyBytesMax } = source
+  const { database, revision, historyBytesMax, bumpRevision } = source
   const base = await storedState(database)
   const index = new LiveRows(revision)
   for await (const rows of keyRows(source)) for (const row of rows) index.add(row)
-  const { keys, isKubernetes } = index
-  const bumpRevision = source.bumpRevision ?? (isKubernetes ? KUBERNETES_BUMP : 0)
   const isCompacted = bumpRevision > 0 || index.sizeBytes > historyBytesMax
   const written = isCompacted ? index.written() : undefined
   const stored = new Map<LeaseId, number>()
@@ -94,10 +81,9 @@ export const mergeState = async (source: MergeSource): Promise<MergedState> => {
     buckets,
     revision,
     isCompacted,
-    isKubernetes,
     isAuthEnabled,
     bumpRevision,
-    keys,
+    keys: index.keys,
     leases: leases.size,
     guessedLeases,
   }
@@ -152,7 +138,6 @@ class LiveRows {
   readonly #last = new KeyTable()
   readonly #leases: LeaseId[] = []
   readonly #leaseTags = new Map<LeaseId, number>()
-  #kubernetesKeys = 0
   /**
    * Positions of the newest revision's tombstones and keyless rows. They survive the compaction, so that the store's
    * revision does not fall, and watches still see those deletions.
@@ -166,10 +151,6 @@ class LiveRows {
 
   get keys(): number {
     return this.#last.size
-  }
-
-  get isKubernetes(): boolean {
-    return this.#kubernetesKeys > 0
   }
 
   /** Leases of existing keys. */
@@ -189,12 +170,8 @@ class LiveRows {
     if (main === this.#revision && (tombstone || keyValue.length === 0)) this.#kept.push(position)
     if (keyValue.length === 0) return
     const { bytes, keyStart, keyEnd, lease } = view.load(keyValue)
-    const isKubernetes = startsWith(bytes, keyStart, keyEnd, KUBERNETES)
-    if (tombstone) {
-      if (this.#last.delete(bytes, keyStart, keyEnd) && isKubernetes) this.#kubernetesKeys--
-    } else if (!this.#last.set(bytes, keyStart, keyEnd, position, this.#tagOf(lease)) && isKubernetes) {
-      this.#kubernetesKeys++
-    }
+    if (tombstone) this.#last.delete(bytes, keyStart, keyEnd)
+    else this.#last.set(bytes, keyStart, keyEnd, position, this.#tagOf(lease))
   }
 
   /** Positions of the rows that a compaction keeps. */
@@ -214,10 +191,4 @@ class LiveRows {
     }
     return tag
   }
-}
-
-const startsWith = (bytes: Uint8Array, start: number, end: number, prefix: Uint8Array): boolean => {
-  if (end - start < prefix.length) return false
-  for (let i = 0; i < prefix.length; i++) if (bytes[start + i] !== prefix[i]) return false
-  return true
 }

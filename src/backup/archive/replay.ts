@@ -75,7 +75,7 @@ const readNewest = async ({ archive, sourceFor }: ReplayOptions, timeline: Timel
     archive,
     target: { kind: 'newest' },
     timeline: timeline.id,
-    bumpRevision: undefined,
+    bumpRevision: 0,
     sourceFor,
     // `verifyArchive` has already reported a corrupt snapshot.
     onCorruption: () => undefined,

@@ -343,7 +343,7 @@ class Run {
     const [changes, live] = [history.changes(revision), history.live(revision)]
     const sizeBytes = changes.reduce((sum, { row }) => sum + row.key.length + row.value.length, 0)
     const historyBytesMax = sizeBytes - this.#random.pick([0, 0, 1])
-    const bumpRevision = this.#random.pick([undefined, undefined, 0, 5])
+    const bumpRevision = this.#random.pick([0, 0, 0, 5])
     let corruptions = 0
     const { state, timeline, close } = await openPointInTime({
       archive,
@@ -352,11 +352,10 @@ class Run {
       bumpRevision,
       onCorruption: () => void corruptions++,
     })
-    const bump = bumpRevision ?? (live.some(({ name }) => name.startsWith('/registry/')) ? 1e9 : 0)
-    const isCompacted = bump > 0 || historyBytesMax < sizeBytes
+    const isCompacted = bumpRevision > 0 || historyBytesMax < sizeBytes
     assert.deepEqual(
       [timeline.id, state.revision, state.keys, state.bumpRevision, state.isCompacted],
-      [id, revision, live.length, bump, isCompacted],
+      [id, revision, live.length, bumpRevision, isCompacted],
     )
     const kept = changes.filter((each) => !isCompacted || each.main === revision || live.includes(each))
     assert.equal((await rowsOf(state, 'key')).map(textOf).join(), kept.map(({ row }) => textOf(row)).join())

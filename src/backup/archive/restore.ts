@@ -30,7 +30,7 @@ export interface OpenPointInTimeOptions {
   readonly timeline?: string | undefined
   readonly historyBytesMax?: number
   /** Amount by which to raise the revision; see `MergeSource.bumpRevision`. */
-  readonly bumpRevision: number | undefined
+  readonly bumpRevision: number
   /** Returns the source from which the state reads these files. Default: the store of the archive. */
   sourceFor?(fulls: readonly FullSnapshotFile[], logs: readonly ArchiveFile[]): ArchiveSource
   /** Called for a corrupt file that another one can replace. */

@@ -16,7 +16,7 @@ import {
 export interface StoredState {
   /** Buckets, in byte order of their names. */
   readonly buckets: readonly DatabaseBucket[]
-  /** Revision of the last row in `key`; 0 without rows. */
+  /** Revision from which a server continues with this state. */
   readonly revision: number
 }
 
@@ -29,7 +29,7 @@ export const storedState = async (database: EtcdDatabase): Promise<StoredState> 
     const bucket: DatabaseBucket = { name, rows: () => storedRows(database, name) }
     return name === 'key' ? { ...bucket, measure: (row) => measureRevisions(database, row) } : bucket
   })
-  return { buckets, revision: (await database.lastRevision())?.main ?? 0 }
+  return { buckets, revision: await database.currentRevision() }
 }
 
 /**

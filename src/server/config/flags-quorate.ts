@@ -1,5 +1,6 @@
 // Flags that etcd does not have. They begin with `quorate-`, so they cannot clash with future flags of etcd.
 
+import { REVISION_BUMP } from '../../base/index.js'
 import { WORKS, row } from './flag-row.js'
 
 export const quorateFlags = {
@@ -117,6 +118,12 @@ export const quorateFlags = {
     '',
     WORKS,
     'Like --force-new-cluster, but only at the first start with this ID, which the member records.',
+  ),
+  'quorate-bump-revision': row(
+    'uint',
+    `${REVISION_BUMP}`,
+    WORKS,
+    'Amount by which --quorate-restore-from and a forced cluster raise the revision. 0 keeps it, and the history.',
   ),
   'quorate-accept-loss': row(
     'list',

@@ -1,6 +1,6 @@
 // Rules that combine several flags, in etcd's order and words. The first broken rule is reported.
 
-import { formatDuration, parsePointInTime, parseS3Url } from '../../base/index.js'
+import { REVISION_BUMP_MAX, formatDuration, parsePointInTime, parseS3Url } from '../../base/index.js'
 import { DEFAULT_CLUSTER } from './default-cluster.js'
 import { validateAuditFlags } from './audit-config.js'
 import { validateEtcdDatabaseFlag } from './etcd-database.js'
@@ -129,6 +129,8 @@ const restoreRule = (settings: Settings): string | undefined => {
     return '--quorate-restore-id needs --quorate-restore-to-time'
   if (!settings.get('quorate-accept-loss').every((id) => /^[0-9a-f]{1,16}$/.test(id)))
     return '--quorate-accept-loss takes member IDs in hex'
+  if (settings.get('quorate-bump-revision') > REVISION_BUMP_MAX)
+    return `--quorate-bump-revision must be at most ${REVISION_BUMP_MAX}`
   if (settings.get('quorate-restore-max-age') < 0) return '--quorate-restore-max-age must not be negative'
   const time = settings.get('quorate-restore-to-time')
   if (time !== '') {

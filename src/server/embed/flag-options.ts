@@ -252,6 +252,8 @@ export interface FlagOptions {
   readonly quorateRestoreId?: string | undefined
   /** Like --force-new-cluster, but only at the first start with this ID, which the member records. */
   readonly quorateForceOnce?: string | undefined
+  /** Amount by which --quorate-restore-from and a forced cluster raise the revision. 0 keeps it, and the history. Default: `1000000000`. */
+  readonly quorateBumpRevision?: number | undefined
   /** IDs of removed members that may give up their data and rejoin, although the cluster may lack some of it. */
   readonly quorateAcceptLoss?: string | readonly string[] | undefined
   /** Encrypt the data directory with the keys in this file, which is reloaded when it changes. */

@@ -4,7 +4,7 @@ import { restoreSnapshot } from '../../backup/snapshot/index.js'
 import { mustBeFile } from './common/file-error.js'
 import { boolFlag, uintFlag } from './common/flags.js'
 import { FORMAT_FLAG, IGNORED_FLAGS } from './common/format.js'
-import { NEW_MEMBER_FLAGS, newMemberOf, revisionBumpOf } from './common/new-member.js'
+import { BUMP_FLAGS, NEW_MEMBER_FLAGS, newMemberOf, revisionBumpOf } from './common/new-member.js'
 import { ProgressLine } from './common/progress.js'
 import { type Subcommand, onlyArgument } from './common/run.js'
 
@@ -18,11 +18,7 @@ export const restore: Subcommand = {
     uintFlag('initial-memory-map-size', '0', 'no effect; accepted as in etcdutl'),
     ...NEW_MEMBER_FLAGS,
     boolFlag('skip-hash-check', 'ignore the hash of the snapshot (required if copied from a data directory)'),
-    uintFlag('bump-revision', '0', 'how much to increase the latest revision after restore'),
-    boolFlag(
-      'mark-compacted',
-      'compact everything before the increased revision (required if --bump-revision > 0, disallowed otherwise)',
-    ),
+    ...BUMP_FLAGS,
   ],
   run: async (flags, args) => {
     const path = onlyArgument(args, 'snapshot restore requires exactly one argument')

@@ -43,7 +43,6 @@ export async function salvage(flags: FlagValues, args: readonly string[]): Promi
   if (history > 0) print(`Earlier values that are lost: ${history}. Reads at their revisions would return older ones`)
   for (const doubt of doubts) print(`Warning: ${doubt}`)
   if (lost + history + doubts.length === 0) return print('Nothing is lost')
-  print('Restore it with --bump-revision=1000000000 --mark-compacted, so that clients drop what they have cached')
   if (doubts.length === 0) throw new CommandFailed('the snapshot lacks the listed values', LOSSES_LISTED)
   throw new CommandFailed('the snapshot may lack more than is listed', LOSSES_UNKNOWN)
 }

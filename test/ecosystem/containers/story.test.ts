@@ -241,7 +241,6 @@ async function story(engine: Engine): Promise<void> {
   })
 
   await step('docs/operating/lost-majority.md', async (t) => {
-    const bumped = restore.replace('--data-dir new', '$& --bump-revision=1000000000 --mark-compacted')
     const site: Site = {
       setUp: 'Compose',
       paste: (i, lines) => project.example(`member=${PLAIN[i]}\n${lines}`, directory),
@@ -249,7 +248,7 @@ async function story(engine: Engine): Promise<void> {
         engine.docker('exec', await project.container(PLAIN[i]!), 'quorate', ...args.split(' ')),
       inData: (i, script) => project.compose('run', '-T', '--rm', PLAIN[i]!, 'sh', '-ec', script),
       log: async (i) => (await engine.run('docker', 'logs', await project.container(PLAIN[i]!))).stderr,
-      restore: () => project.example(`cp salvaged.db restored.db\n${bumped}${three}`, directory),
+      restore: () => project.example(`cp salvaged.db restored.db\n${restore}${three}`, directory),
     }
     t.same(await drill(t, site, examplesOf('docs/operating/lost-majority.md', 'sh')), [], 'every block has run')
     await project.compose('stop', ...PLAIN)

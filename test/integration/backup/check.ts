@@ -28,7 +28,7 @@ export const checkMoment = async (
     onCorruption = (error: Error): void => void t.fail(error.message),
   }: Check,
 ): Promise<number> => {
-  const moment = await openPointInTime({ archive, target, historyBytesMax, bumpRevision: undefined, onCorruption })
+  const moment = await openPointInTime({ archive, target, historyBytesMax, bumpRevision: 0, onCorruption })
   try {
     const { revision, state } = moment
     const restored = await readState(state)

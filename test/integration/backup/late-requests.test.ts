@@ -85,7 +85,7 @@ async function restoresAll(t: Test, store: ArchiveSource, last: number): Promise
     const point = await openPointInTime({
       archive,
       target,
-      bumpRevision: undefined,
+      bumpRevision: 0,
       onCorruption: (error) => t.error(error),
     })
     expected.push(`${revision} false`, `${revision} true`)

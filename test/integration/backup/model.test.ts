@@ -253,7 +253,7 @@ for (const kind of ['reference', 'quorate'] as const) {
     const newest = await openPointInTime({
       archive,
       target: { kind: 'newest' },
-      bumpRevision: undefined,
+      bumpRevision: 0,
       onCorruption: t.fail,
     })
     t.same((await readState(newest.state)).idle.includes(idle), true, 'a lease without keys')

@@ -255,8 +255,9 @@ t.test('a further restore goes beyond the revisions of earlier ones', async (t) 
   await archive.soundFull('0000000a', 2)
   archive.log('0000000a', '00000001', 2, 6)
   const path = join(workbench.directory(), 'restored.db')
-  const restored = async (): Promise<number> => {
-    const source = { restoreFrom: await directoryOf(archive), restoreToTimeMs: timeOf(4), encryptionKeys: '' }
+  const restored = async (by = 1e9): Promise<number> => {
+    const flags = { 'quorate-bump-revision': by }
+    const source = { restoreFrom: await directoryOf(archive), restoreToTimeMs: timeOf(4), encryptionKeys: '', flags }
     await archivesForBootstrap.saveState(source, path, { fs: nodeFileSystem(), logger: silentLogger }, () => undefined)
     return revisionOfFile()
   }
@@ -271,10 +272,12 @@ t.test('a further restore goes beyond the revisions of earlier ones', async (t) 
   t.equal(await restored(), 2e9 + 4, 'members agree while the archive grows')
   archive.scriptedLog('0000000c', '00000001', 2e9 + 4, 'start@36000')
   t.equal(await restored(), 3e9 + 4, 'a span without a snapshot counts')
+  t.equal(await restored(0), 4, 'the opt-out')
+  t.equal(await restored(70), 74, 'another amount replaces the default')
 
   const args = ['backup', 'restore', '--from', await directoryOf(archive), '--output', path, '--to-revision=4']
-  const manual = (by: number) => quorateCommand(workbench, [...args, `--bump-revision=${by}`, '--mark-compacted'])
-  matches(t, await manual(1e9), { code: 0, stderr: /restore again with --bump-revision=3000000000 / })
+  const manual = (by: number) => quorateCommand(workbench, [...args, `--bump-revision=${by}`])
+  matches(t, await manual(1e9), { code: 0, stderr: /restore again with --bump-revision=3000000000\b/ })
   matches(t, await manual(3e9), { code: 0, stderr: /^$/ })
   await manual(4e9)
   t.equal(await revisionOfFile(), 4e9 + 4)

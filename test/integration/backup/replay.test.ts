@@ -191,6 +191,7 @@ t.test('the revisions around a wrong part of the log restore like those of a sou
       `--from=${from}`,
       `--to-revision=${revision}`,
       `--output=${output}`,
+      '--bump-revision=0',
     ])
     return readFileSync(output)
   }

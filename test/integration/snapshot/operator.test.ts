@@ -26,12 +26,14 @@ interface Round {
   readonly command: () => readonly [path: string, firstArgs: readonly string[]]
   /** Version of etcdctl, which does everything else. */
   readonly version: EtcdctlVersion
+  /** Further flags of the restore. */
+  readonly flags?: readonly string[]
 }
 
 const ROUNDS: readonly Round[] = [
   { tool: 'etcdctl 3.4', command: () => [mustFindTool('etcdctl', '3.4'), []], version: '3.4' },
   { tool: 'etcdutl 3.5', command: () => [mustFindTool('etcdutl', '3.5'), []], version: '3.5' },
-  { tool: 'quorate', command: () => serverCommand('quorate'), version: '3.5' },
+  { tool: 'quorate', command: () => serverCommand('quorate'), version: '3.5', flags: ['--bump-revision=0'] },
 ]
 
 /** Writes puts and deletes with a compaction in between; every tenth key belongs to the returned lease. */
@@ -60,7 +62,7 @@ const stateOf = async (member: ClusterMember): Promise<Facts> => {
 const restoreAll = async (
   t: Test,
   workbench: Workbench,
-  { command }: Round,
+  { command, flags = [] }: Round,
   cluster: Cluster,
   members: readonly ClusterMember[],
   snapshot: string,
@@ -71,7 +73,7 @@ const restoreAll = async (
       const child = workbench.spawn(path, [
         ...[...firstArgs, 'snapshot', 'restore', snapshot, '--data-dir', dataDir, '--name', name],
         ...['--initial-cluster', cluster.initialCluster(members), '--initial-cluster-token', TOKEN],
-        ...['--initial-advertise-peer-urls', peerUrl],
+        ...['--initial-advertise-peer-urls', peerUrl, ...flags],
       ])
       const { code } = await child.exited
       t.equal(code, 0, `restored for ${name} ${code === 0 ? '' : child.stderr}`)

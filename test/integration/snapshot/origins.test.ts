@@ -41,6 +41,8 @@ async function restore(
     ...[`--name=${member.name}`, `--data-dir=${member.dataDir}`, `--initial-advertise-peer-urls=${member.peerUrl}`],
     ...[`--initial-cluster=${cluster.initialCluster()}`, `--initial-cluster-token=${TOKEN}`, ...more],
   ]
+  // etcd's tools do not raise the revision.
+  if (tool === PROGRAM[0]) flags.push('--bump-revision=0')
   await promisify(execFile)(tool, [...first, 'snapshot', 'restore', file, ...flags], { env: cleanEnvironment() })
 }
 

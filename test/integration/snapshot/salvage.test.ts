@@ -42,7 +42,14 @@ t.test('the member names the command, which lists the lost key', async (t) => {
   await quorateCommand(workbench, ['snapshot', 'save', '--endpoints', member.endpoint, first])
   await member.kill()
   member.wipe()
-  await quorateCommand(workbench, ['snapshot', 'restore', first, `--data-dir=${dataDir}`, ...cluster])
+  await quorateCommand(workbench, [
+    'snapshot',
+    'restore',
+    first,
+    `--data-dir=${dataDir}`,
+    '--bump-revision=0',
+    ...cluster,
+  ])
   await member.start({ extra: ['--backend-batch-interval=1h', NO_DATABASE] })
   await put('late', 'in the log only')
   matches(t, await salvage(snapshot, `--data-dir=${dataDir}`), { code: 1, stderr: /locked/ }, 'not while it runs')

@@ -105,7 +105,7 @@ const filled = await fill(shared)
 
 const restoredBy: Record<string, (args: string[]) => Promise<unknown>> = {
   etcdutl: (args) => run(findTool('etcdutl', '3.5')!, ['snapshot', 'restore', ...args]),
-  quorate: (args) => quorate('snapshot', 'restore', ...args),
+  quorate: (args) => quorate('snapshot', 'restore', '--bump-revision=0', ...args),
 }
 
 t.test('saves under load with each client, restores with each tool, serves with etcd', { skip }, async (t) => {
@@ -189,7 +189,7 @@ t.test('etcd completes a compaction that was running during the snapshot', { ski
   const dataDir = join(workbench.directory(), 'data')
   const peer = `http://127.0.0.1:${await freePort()}`
   const cluster = ['--name=m1', `--initial-cluster=m1=${peer}`, `--initial-advertise-peer-urls=${peer}`]
-  await quorate('snapshot', 'restore', file, `--data-dir=${dataDir}`, ...cluster)
+  await quorate('snapshot', 'restore', file, `--data-dir=${dataDir}`, '--bump-revision=0', ...cluster)
   const etcd = await ReferenceEtcd.start('3.5', dataDir, [], peer)
   const restored = workbench.own(new GrpcClient(etcd.clientUrl.replace('http://', '')))
   try {
@@ -236,7 +236,9 @@ t.test('refuses an invalid restore, and leaves nothing that looks complete', { s
     [[damaged], 1, /SHA-256/],
     [[plain], 1, /snapshot missing hash but --skip-hash-check=false/],
     [[file, '--name=x'], 1, /couldn't find local name "x" in the initial cluster configuration/],
-    [[file, '--bump-revision=5'], 128, /--mark-compacted required if --revision-bump > 0/],
+    [[file, '--bump-revision=5', '--mark-compacted=false'], 128, /--mark-compacted required if --revision-bump > 0/],
+    [[file, '--bump-revision=0', '--mark-compacted'], 128, /--mark-compacted required if --revision-bump > 0/],
+    [[file, '--bump-revision=9007199254740993'], 128, /--bump-revision must be at most/],
     [[file, '--bump-revision=x'], 1, /invalid argument "x" for "--bump-revision" flag/],
     [[file, `--wal-dir=${dir}`], 1, /wal-dir .* exists/],
   ] as const) {

@@ -129,7 +129,7 @@ export async function checkRestore(workbench: Workbench, { cluster, archive }: D
   })
   const dataDir = join(workbench.directory(), 'data')
   const restore = ['backup', 'restore', '--from', archive.directory, '--data-dir', dataDir, '--to-revision', revision]
-  const { code, stderr } = await quorateCommand(workbench, restore)
+  const { code, stderr } = await quorateCommand(workbench, [...restore, '--bump-revision=0'])
   assert.equal(code, 0, stderr)
   const client = workbench.own(new GrpcClient((await workbench.start('quorate', { dataDir })).endpoint))
   const { token } = await persist(() => client.call<{ token: string }>('Auth/Authenticate', ROOT))

@@ -57,7 +57,7 @@ for (const [name, start, skip] of SERVICES) {
     const dataDir = join(workbench.directory(), 'restored')
     await promisify(execFile)(
       process.execPath,
-      [PROGRAM, 'backup', 'restore', '--from', place, '--data-dir', dataDir],
+      [PROGRAM, 'backup', 'restore', '--from', place, '--data-dir', dataDir, '--bump-revision=0'],
       { env },
     )
     const restored = await workbench.start('quorate', { dataDir })

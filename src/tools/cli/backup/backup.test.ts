@@ -53,7 +53,7 @@ t.test('refuses contradictory arguments before anything is written', async (t) =
     [restore, [from, `--output=${dir}`], /^128 Error: --output: .* is a directory; name a file in it$/],
     [restore, [from, `--output=${dir}/none/x.db`], /^128 Error: --output: no directory .*none$/],
     [restore, [`--from=${note}`, output], /^128 Error: --from: .*note.txt is not a directory; /],
-    [restore, [from, output, '--bump-revision=1'], /^128 Error: --mark-compacted required if --revision-bump > 0$/],
+    [restore, [from, output, '--bump-revision=1', '--mark-compacted=false'], /^128 Error: --mark-compacted required if --revision-bump > 0$/],
     [restore, [from, output, '--to-time', ''], /^1 Warning: --to-time is empty, /],
     [restore, [from, output, '--to-revision=0'], /^1 Warning: --to-revision is 0, /],
     [restore, [from, output], /^1 Error: .*: no full snapshot$/],

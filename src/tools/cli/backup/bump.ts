@@ -1,9 +1,7 @@
-// The amount by which a restore raises the revision, so that clients see no revision twice.
+// The amount by which a restore must raise the revision of a cluster that was restored or forced before.
 
 import type { Archive } from '../../../backup/archive/index.js'
-
-/** Exceeds the number of revisions that clients can have seen after the archive's end. etcd's manual has this value. */
-export const REVISION_BUMP = 1_000_000_000
+import { REVISION_BUMP } from '../../../base/index.js'
 
 /**
  * Returns the multiple of `REVISION_BUMP` that raises `revision` at least half a `REVISION_BUMP` above every revision

@@ -13,11 +13,12 @@ import {
   warnIfInexact,
 } from '../../../backup/archive/index.js'
 import { withBumpedRevision, asSnapshotStream, saveSnapshot } from '../../../backup/snapshot/index.js'
+import { REVISION_BUMP } from '../../../base/index.js'
 import type { Archives } from '../../../server/index.js'
 import { planSnapshotFile } from '../../../storage/index.js'
 import { readEncryptionKeys } from '../common/encryption-keys.js'
 import { fileError } from '../common/file-error.js'
-import { REVISION_BUMP, revisionBumpPastArchive } from './bump.js'
+import { revisionBumpPastArchive } from './bump.js'
 import { openArchive, withoutSlash } from './place.js'
 import { warnIfEmpty, warnOfCorruption } from './restore-warnings.js'
 
@@ -37,7 +38,7 @@ export const archivesForBootstrap: Archives = {
       return texts.length === 0 ? '' : createHash('sha256').update(texts.sort().join('')).digest('hex')
     }),
   saveState: (
-    { restoreFrom: from, restoreToTimeMs: timeMs, encryptionKeys: keyFile },
+    { restoreFrom: from, restoreToTimeMs: timeMs, encryptionKeys: keyFile, flags },
     path,
     { fs, logger },
     checkEnd,
@@ -48,10 +49,11 @@ export const archivesForBootstrap: Archives = {
       if (timeMs === undefined) await checkLastLog(archive)
       const target: RecoveryTarget = timeMs === undefined ? { kind: 'newest' } : { kind: 'time', timeMs }
       const corruptions: Error[] = []
+      const bumpRevision = flags['quorate-bump-revision']
       const point = await openPointInTime({
         archive,
         target,
-        bumpRevision: REVISION_BUMP,
+        bumpRevision,
         onCorruption: (error) => void corruptions.push(error),
       })
       try {
@@ -68,7 +70,8 @@ export const archivesForBootstrap: Archives = {
           if (fulls.length > 0 || logs.every(({ timeMs }) => timeMs < endMs)) continue
           logger.warn('later changes cannot be restored: their span has no full snapshot', { span: id })
         }
-        const { buckets } = withBumpedRevision(point.state, revisionBumpPastArchive(archive, point.revision))
+        const by = bumpRevision === REVISION_BUMP ? revisionBumpPastArchive(archive, point.revision) : bumpRevision
+        const { buckets } = withBumpedRevision(point.state, by)
         await saveSnapshot(fs, path, asSnapshotStream(await planSnapshotFile(buckets)))
         const authentication = point.state.isAuthEnabled ? 'on' : 'off'
         logger.info('read the state of the archive', {

@@ -26,7 +26,7 @@ const pointOf = (state: Partial<OpenPointInTime['state']> = {}): OpenPointInTime
     seenMs: START_MS + 10 * MINUTE_MS,
     base: { name: 'full.db', revision: 15 },
     timeline: { id: 'a' },
-    state: { keys: 3, leases: 2, guessedLeases: 0, bumpRevision: 0, isCompacted: false, isKubernetes: false, ...state },
+    state: { keys: 3, leases: 2, guessedLeases: 0, bumpRevision: 0, isCompacted: false, ...state },
   }) as OpenPointInTime
 
 t.test('describes what was restored and what is missing', async (t) => {
@@ -40,16 +40,15 @@ t.test('describes what was restored and what is missing', async (t) => {
       'Authentication is off: clients need no login\n',
     ].join('\n'),
   )
-  const kubernetes = pointOf({
+  const raised = pointOf({
     bumpRevision: 1e9,
     isCompacted: true,
-    isKubernetes: true,
     guessedLeases: 1,
     isAuthEnabled: true,
   })
   t.match(
-    restoreSummaryText(kubernetes, { kind: 'newest' }, timelines, 'x.db'),
-    /\n1 leases ended .*\nRevision increased by 1000000000 .* \(a store of Kubernetes\)\nAuthentication is on\n$/,
+    restoreSummaryText(raised, { kind: 'newest' }, timelines, 'x.db'),
+    /\n1 leases ended .*\nRevision increased by 1000000000 .* compacted\nAuthentication is on\n$/,
   )
   const at = (minute: number) => ({ kind: 'time', timeMs: START_MS + minute * MINUTE_MS }) as const
   t.notMatch(restoreSummaryText(pointOf(), at(10.1), timelines, 'x.db'), /Nothing is known/)

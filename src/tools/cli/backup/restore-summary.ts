@@ -16,7 +16,7 @@ export const restoreSummaryText = (
   destination: string,
 ): string => {
   const { revision, seenMs, base, state, timeline } = point
-  const { keys, leases, guessedLeases, isCompacted, isKubernetes, bumpRevision } = state
+  const { keys, leases, guessedLeases, isCompacted, bumpRevision } = state
   const seen = seenMs === undefined ? '' : `, archived at ${isoTime(seenMs)}`
   const lines = [
     `Restored revision ${revision}${seen}, to ${destination}`,
@@ -26,8 +26,7 @@ export const restoreSummaryText = (
     lines.push(`${guessedLeases} leases ended before their TTL was recorded: they get 60 s`)
   }
   if (bumpRevision > 0) {
-    const why = isKubernetes ? ' (a store of Kubernetes)' : ''
-    lines.push(`Revision increased by ${bumpRevision} and everything before marked as compacted${why}`)
+    lines.push(`Revision increased by ${bumpRevision} and everything before marked as compacted`)
   } else if (isCompacted) lines.push('History before that revision is not included')
   else lines.push('History is included')
   lines.push(state.isAuthEnabled ? 'Authentication is on' : 'Authentication is off: clients need no login')

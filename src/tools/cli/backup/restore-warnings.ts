@@ -7,8 +7,9 @@ import {
   type RecoveryTarget,
   warnIfInexact,
 } from '../../../backup/archive/index.js'
+import { REVISION_BUMP } from '../../../base/index.js'
 import type { Logger } from '../../../env/index.js'
-import { REVISION_BUMP, revisionBumpPastArchive } from './bump.js'
+import { revisionBumpPastArchive } from './bump.js'
 
 export type WarningLogger = Pick<Logger, 'warn'>
 
@@ -66,6 +67,6 @@ export const warnIfRevisionsReused = (
   if (state.bumpRevision === 0 || needed <= Math.max(REVISION_BUMP, state.bumpRevision)) return
   logger.warn(
     'the archive has higher revisions, as from an earlier restore, so watchers may miss events; unless other members ' +
-      `already run with this state, restore again with --bump-revision=${needed} --mark-compacted`,
+      `already run with this state, restore again with --bump-revision=${needed}`,
   )
 }

@@ -16,10 +16,10 @@ import {
   type StoredState,
 } from '../../../backup/snapshot/index.js'
 import { planSnapshotFile } from '../../../storage/index.js'
-import { type FlagValues, boolFlag, revisionFlag, textFlag, uintFlag } from '../common/flags.js'
+import { type FlagValues, revisionFlag, textFlag } from '../common/flags.js'
 import { fileError, isDirectory } from '../common/file-error.js'
 import { interruptible } from '../common/interruption.js'
-import { NEW_MEMBER_FLAGS, type NewMember, newMemberOf, revisionBumpOf } from '../common/new-member.js'
+import { BUMP_FLAGS, NEW_MEMBER_FLAGS, type NewMember, newMemberOf, revisionBumpOf } from '../common/new-member.js'
 import { ProgressLine } from '../common/progress.js'
 import { type Subcommand, badArguments, refuseArguments } from '../common/run.js'
 import { FROM_FLAG, openArchiveToRead } from './place.js'
@@ -42,12 +42,7 @@ export const restore: Subcommand = {
     textFlag('span', '', 'restore only from this span of "backup list"'),
     textFlag('output', '', 'snapshot file to write, for "snapshot restore" of quorate or etcd'),
     ...NEW_MEMBER_FLAGS,
-    uintFlag(
-      'bump-revision',
-      '0',
-      'how much to increase the revision; the default for the data of Kubernetes is 1000000000',
-    ),
-    boolFlag('mark-compacted', 'compact everything before the increased revision; required with --bump-revision'),
+    ...BUMP_FLAGS,
   ],
   run: async (flags, args) => {
     refuseArguments('backup restore', args)
@@ -56,7 +51,7 @@ export const restore: Subcommand = {
       throw badArguments('one of --output and --data-dir is required')
     }
     const target = parseRecoveryTarget(flags)
-    const bumpRevision = bumpOf(flags)
+    const bumpRevision = revisionBumpOf(flags)
     const member = output === '' ? await newMemberOf(flags) : await checkOutput(output)
     await interruptible((signal) => restorePointInTime(flags, { target, bumpRevision, output, member, signal }))
   },
@@ -64,7 +59,7 @@ export const restore: Subcommand = {
 
 interface RestoreRequest {
   readonly target: RecoveryTarget
-  readonly bumpRevision: number | undefined
+  readonly bumpRevision: number
   /** Snapshot file to write; empty if `member` is set. */
   readonly output: string
   readonly member: NewMember | undefined
@@ -118,7 +113,3 @@ const checkOutput = async (path: string): Promise<undefined> => {
   }
   if (!(await isDirectory(directory))) throw badArguments(`--output: no directory ${directory}`)
 }
-
-/** Returns the revision bump; undefined lets the restore choose it from the content of the store. */
-const bumpOf = (flags: FlagValues): number | undefined =>
-  flags.isGiven('bump-revision') || flags.isGiven('mark-compacted') ? revisionBumpOf(flags) : undefined

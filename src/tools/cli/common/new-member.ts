@@ -8,10 +8,11 @@ import {
   parseUrlList,
   urlTexts,
 } from '../../../server/config/index.js'
+import { REVISION_BUMP, REVISION_BUMP_MAX } from '../../../base/index.js'
 import { lookupHost } from '../../../host/index.js'
 import type { RestoreTarget } from '../../../backup/snapshot/index.js'
 import { ENCRYPTION_KEYS_FLAG, encryptionKeysFromFlags } from './encryption-keys.js'
-import { type Flag, type FlagValues, textFlag } from './flags.js'
+import { type Flag, type FlagValues, boolFlag, textFlag, uintFlag } from './flags.js'
 import { CommandFailed, badArguments } from './run.js'
 
 export const NEW_MEMBER_FLAGS: readonly Flag[] = [
@@ -46,11 +47,22 @@ export const newMemberOf = async (flags: FlagValues): Promise<NewMember> => {
   }
 }
 
-/** @throws CommandFailed unless --bump-revision and --mark-compacted are given together */
+export const BUMP_FLAGS: readonly Flag[] = [
+  uintFlag('bump-revision', `${REVISION_BUMP}`, 'raise the revision by this, and compact the history; 0 does neither'),
+  boolFlag('mark-compacted', 'accepted as in etcdutl; a raised revision implies it'),
+]
+
+/**
+ * Returns the amount by which to raise the revision. Differs: etcdutl raises it only if both flags are given.
+ * @throws CommandFailed if the two flags contradict each other
+ */
 export const revisionBumpOf = (flags: FlagValues): number => {
   const by = flags.count('bump-revision')
-  if (by > 0 !== flags.isOn('mark-compacted')) throw badArguments('--mark-compacted required if --revision-bump > 0')
-  return by
+  if (by > REVISION_BUMP_MAX) throw badArguments(`--bump-revision must be at most ${REVISION_BUMP_MAX}`)
+  if (!flags.isGiven('mark-compacted') || by > 0 === flags.isOn('mark-compacted')) return by
+  // `--mark-compacted=false` alone asks to keep the history.
+  if (!flags.isGiven('bump-revision')) return 0
+  throw badArguments('--mark-compacted required if --revision-bump > 0')
 }
 
 const must = <T>(parsed: ParseResult<T>): T => {
