@@ -85,10 +85,10 @@ export class ProcessLogger implements Logger {
     this.#write(level, message, fields, this.log)
   }
 
-  /** Writes the line and ends the process with code 1. */
-  fatal(message: string, fields?: LogFields): never {
+  /** Writes the line and ends the process. */
+  fatal(message: string, fields?: LogFields, exitCode = 1): never {
     this.#write('fatal', message, fields, this.fatal)
-    return this.#shared.exit(1)
+    return this.#shared.exit(exitCode)
   }
 
   /** Returns a logger that adds `"logger":name` to its lines, such as `raft`. */

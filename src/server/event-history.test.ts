@@ -39,6 +39,18 @@ t.test('keeps steps and waits with their times, and reports them to the log and 
   t.match(metrics.render(), /^quorate_autopilot_waiting_seconds 0$/m)
 })
 
+t.test('reports the code of a wait with its latest reason', async (t) => {
+  const { lines, eventHistory } = setUp()
+  for (const code of ['no-space', 'no-memory', undefined] as const) {
+    eventHistory.waits('any task', `because of ${code}`, code)
+    t.equal(eventHistory.page('m1', 'a1').waits[0]!.code, code)
+    t.strictSame(lines.at(-1), [
+      'waiting',
+      { task: 'any task', why: `because of ${code}`, ...(code && { code }), event: 'waiting' },
+    ])
+  }
+})
+
 t.test('is bounded', async (t) => {
   const { eventHistory } = setUp()
   for (let i = 0; i < 300; i++) {

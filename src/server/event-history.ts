@@ -2,7 +2,7 @@
 // The latest entries are served at /quorate/journal, which the status page and `quorate status` read.
 
 import { hexId } from '../base/index.js'
-import type { Clock, Counter, EventHistory, LogFields, Logger } from '../env/index.js'
+import type { Clock, Counter, EventHistory, LogFields, Logger, WaitCode } from '../env/index.js'
 import type { MetricsRegistry } from '../telemetry/metrics/index.js'
 
 /** Number of automatic actions that are remembered; the oldest is dropped first. */
@@ -26,7 +26,12 @@ export interface EventHistoryBody {
   readonly id: string
   /** Automatic steps, oldest first. */
   readonly steps: readonly { readonly time: string; readonly step: string; readonly fields: FieldTexts }[]
-  readonly waits: readonly { readonly since: string; readonly task: string; readonly why: string }[]
+  readonly waits: readonly {
+    readonly since: string
+    readonly task: string
+    readonly why: string
+    readonly code?: WaitCode
+  }[]
 }
 
 type FieldTexts = Readonly<Record<string, string>>
@@ -34,6 +39,7 @@ type FieldTexts = Readonly<Record<string, string>>
 interface TaskWait {
   readonly sinceMs: number
   why: string
+  code: WaitCode | undefined
 }
 
 export class LoggedEventHistory implements EventHistory {
@@ -59,17 +65,17 @@ export class LoggedEventHistory implements EventHistory {
     this.#steps.push({ atMs: clock.wallMs(), step, fields: fieldTexts(fields) })
   }
 
-  waits(task: string, why: string | undefined): void {
+  waits(task: string, why: string | undefined, code?: WaitCode): void {
     const known = this.#waits.get(task)
     if (known?.why === why) return
     if (why === undefined) {
       this.#waits.delete(task)
       return
     }
-    this.#parts.logger.warn('waiting', { task, why })
+    this.#parts.logger.warn('waiting', { task, why, ...(code && { code }), event: 'waiting' })
     // If only the reason has changed, the wait keeps its start time.
-    if (known !== undefined) known.why = why
-    else if (this.#waits.size < WAITS_MAX) this.#waits.set(task, { why, sinceMs: this.#parts.clock.wallMs() })
+    if (known !== undefined) Object.assign(known, { why, code })
+    else if (this.#waits.size < WAITS_MAX) this.#waits.set(task, { why, code, sinceMs: this.#parts.clock.wallMs() })
   }
 
   page(name: string, id: string): EventHistoryBody {
@@ -77,10 +83,11 @@ export class LoggedEventHistory implements EventHistory {
       name,
       id,
       steps: this.#steps.map(({ atMs, step, fields }) => ({ time: timeText(atMs), step, fields })),
-      waits: [...this.#waits].map(([task, { sinceMs, why }]) => ({
+      waits: [...this.#waits].map(([task, { sinceMs, why, code }]) => ({
         since: timeText(sinceMs),
         task,
         why: why.slice(0, TEXT_MAX),
+        ...(code && { code }),
       })),
     }
   }

@@ -1,8 +1,10 @@
 import t from 'tap'
 import type { MemberId } from '../../base/index.js'
+import type { Status } from '../../env/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'
 import type { JoinRequest } from '../api.js'
-import { JoinRequestHandler } from './joins.js'
+import { JoinRequestHandler, joinWaitCode } from './joins.js'
+import { queryStatus, readQueryStatus } from './query-status.js'
 import { OneLeader, record, urlOf } from '#support/member/cluster.js'
 
 /** Asks as the member `id` with the name and URL of member `slot`. */
@@ -43,7 +45,10 @@ const setup = (
   })
   const ask = async (request: JoinRequest): Promise<string> => {
     const outcome = await joins.joinHere(request)
-    return outcome.kind === 'ok' ? 'ok' : outcome.status.message
+    if (outcome.kind === 'ok') return 'ok'
+    // The joiner reads the status from the wire.
+    const code = joinWaitCode(readQueryStatus(queryStatus(outcome.status), errors.memberNotFound) as Status)
+    return outcome.status.message + (code === undefined ? '' : ` (${code})`)
   }
   return { leader, membership, ask, ids: () => membership.members().map(({ id }) => Number(id)) }
 }
@@ -108,7 +113,10 @@ t.test('refuses a join that matches two members', async (t) => {
 t.test('nobody is removed while the others have no quorum without it', async (t) => {
   const five = [...THREE, record(4n), record(5n)]
   const { ask, leader } = setup(five, { silent: [3n, 4n, 5n] })
-  t.match(await ask(requestOf(30n, 3n)), /for a quorum, 1 of m4 .* and m5 .* must be connected for 5 s/)
+  t.match(
+    await ask(requestOf(30n, 3n)),
+    /for a quorum, 1 of m4 .* and m5 .* must be connected for 5 s \(absent-members\)$/,
+  )
   const two = setup([record(1n), record(2n)], { silent: [2n] })
   t.equal(await two.ask(requestOf(20n, 2n)), 'the other voters are too few for a quorum')
   t.equal(leader.state.changes + two.leader.state.changes, 0)
@@ -117,11 +125,11 @@ t.test('nobody is removed while the others have no quorum without it', async (t)
 t.test('joins queue up, and a lost disk cannot block them', async (t) => {
   const { ask, ids, leader } = setup(THREE, { silent: [3n] })
   t.equal(await ask(requestOf(40n, 4n)), 'ok')
-  t.match(await ask(requestOf(50n, 5n)), /m4 .* must be promoted first/)
+  t.match(await ask(requestOf(50n, 5n)), /m4 .* must be promoted first$/)
   const promote = requestOf(40n, 4n, { isRunning: true })
   t.match(
     await ask(promote),
-    /m3 .* must be connected for 5 s first/,
+    /m3 .* must be connected for 5 s first \(absent-members\)$/,
     'four voters, of which three run, are more fragile',
   )
   // Removing the old id makes room for the learner, whose promotion makes room for the new id.

@@ -89,7 +89,7 @@ export class JoinRequestHandler {
       const stays = this.#whyStays(old, sameUrl.includes(old)) ?? whyAmbiguous([old, ...more])
       if (stays !== undefined) return failedPrecondition(stays)
       const noQuorum = whyNotReplace(old.id, autoChanges.facts())
-      if (noQuorum !== undefined) return needsAbsent(noQuorum)
+      if (noQuorum !== undefined) return (noQuorum.isTooFew ? failedPrecondition : needsAbsent)(noQuorum.why)
       const removed = await autoChanges.remove(old.id)
       if (removed !== undefined) return removed
       eventHistory.did('removed a member whose place a new one takes', {

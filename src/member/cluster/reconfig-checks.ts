@@ -121,14 +121,16 @@ export function mayReplace(id: MemberId, input: ReconfigCheckInput): Status | un
   return errors.unhealthy
 }
 
-/** Returns undefined when the voters have a quorum without the member. */
-export function whyNotReplace(id: MemberId, input: ReconfigCheckInput): string | undefined {
+/** Returns undefined when the voters have a quorum without the member. With `isTooFew`, no connection would help. */
+export function whyNotReplace(id: MemberId, input: ReconfigCheckInput): { why: string; isTooFew: boolean } | undefined {
   const voters = votersOf(input.membership)
   const others = voters.filter((voter) => voter.id !== id)
   const missing = quorumOf(voters.length) - connectedOf(input, others)
   if (missing <= 0 || input.isAlone === true) return undefined
-  if (others.length < quorumOf(voters.length)) return 'the other voters are too few for a quorum'
-  return `for a quorum, ${missing} of ${describeMembers(membersWithoutStableLink(others, input))} must be connected for 5 s`
+  if (others.length < quorumOf(voters.length))
+    return { why: 'the other voters are too few for a quorum', isTooFew: true }
+  const why = `for a quorum, ${missing} of ${describeMembers(membersWithoutStableLink(others, input))} must be connected for 5 s`
+  return { why, isTooFew: false }
 }
 
 /** Returns how many of the voters must be connected for a promotion. See `whyNotVoter`. */

@@ -137,6 +137,7 @@ export class DiskWatch {
     }
     const isDue = this.#stall === undefined || this.#msSince(this.#reportedTick) >= REPORT_MS
     const seconds = Math.floor(ageMs / 1000)
+    // The prefix is a code: etcd's Status response and /health have only texts, and `findDiskStall` looks for it there.
     this.#stall = `disk stalled: a write to the ${file} has been unfinished for ${seconds} s`
     if (!isDue) return
     this.#reportedTick = this.#ticks

@@ -375,6 +375,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
         'remote-peer-cluster-id': ack === undefined ? undefined : hexId(ack.clusterId),
         'local-member-cluster-id': hexId(options.clusterId),
         error: codeText(code),
+        event: 'data-at-risk',
       })
     } else if (code === PeerCode.ORIGIN_MISMATCH && ack !== undefined) {
       delayMs = PEER_LIMITS.refusedRedialMs

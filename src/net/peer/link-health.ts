@@ -61,6 +61,7 @@ export class LinkHealth {
       'remote-peer-id': hexId(this.#id),
       'clock-drift': formatMs(driftMs),
       rtt: formatMs(seconds * 1000),
+      event: 'clock-drift',
     })
   }
 

@@ -52,7 +52,11 @@ t.test('refuses invalid values with the errors of etcd', async (t) => {
   ]
   for (const [text, detail] of cases) {
     const { lines, code } = mustExit({ argv: [`--auth-token=${text}`] })
-    const fatal: DeferredLogLine = { level: 'fatal', message: 'discovery failed', fields: { error: INVALID } }
+    const fatal: DeferredLogLine = {
+      level: 'fatal',
+      message: 'discovery failed',
+      fields: { error: INVALID, event: 'start-failed' },
+    }
     t.same(lines.slice(-3), [detail, refusal, fatal], text)
     t.equal(code, 1)
   }

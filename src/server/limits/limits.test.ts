@@ -150,9 +150,12 @@ t.test('warns once a minute for each level, and has metrics without prefixes', a
   put('/secret/3')
   await seconds(5)
   t.same(lines, [
-    ['a soft limit is exceeded', { rule: 'k', resource: 'keys', used: 2, limit: 1 }],
-    ['a soft limit is exceeded', { rule: 'r', resource: 'requests-per-second', used: 20, limit: 5, client: 'user=a' }],
-    ['a hard limit refuses requests', { rule: 'k', resource: 'keys', used: 2, limit: 2, refused: 1 }],
+    ['a soft limit is exceeded', { rule: 'k', resource: 'keys', used: 2, limit: 1, event: 'setting' }],
+    [
+      'a soft limit is exceeded',
+      { rule: 'r', resource: 'requests-per-second', used: 20, limit: 5, client: 'user=a', event: 'setting' },
+    ],
+    ['a hard limit refuses requests', { rule: 'k', resource: 'keys', used: 2, limit: 2, refused: 1, event: 'setting' }],
   ])
   await seconds(55)
   t.equal(lines.length, 4)

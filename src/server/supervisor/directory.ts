@@ -13,6 +13,7 @@
 import { chmodSync, existsSync, mkdirSync, readFileSync, readdirSync } from 'node:fs'
 import { renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { parseEnv } from 'node:util'
 import { isDiskFull } from '../../env/index.js'
 import { type Certificates, areUsable, identityOf } from './certificates.js'
 import type { MemberSetup, Settings } from './messages.js'
@@ -92,7 +93,9 @@ export class MemberDirectory {
     const isInCluster = theirs === undefined ? existsSync(this.cluster) : 'peers' in theirs
     if (isInCluster !== 'peers' in settings) return 'other store'
     const [running, own] = [identityOf(found.ca, found.server), identityOf(certificates.ca, certificates.server.cert)]
-    if (running?.hosts !== own?.hosts || !found.tools.includes(`'${endpoint}'`)) return 'other member'
+    // No other file has the port, and `settings` cannot take it: workers of 0.11.0 would report it as another option.
+    const { ETCDCTL_ENDPOINTS: runningAt } = parseEnv(found.tools) as NodeJS.Dict<string>
+    if (running?.hosts !== own?.hosts || runningAt !== endpoint) return 'other member'
     if (hasSecret && !running!.cas.some((ca) => own!.cas.includes(ca))) return 'other member'
     const names = theirs === undefined ? [] : Object.keys({ ...theirs, ...settings })
     const differences = names.filter((name) => theirs?.[name] !== settings[name])

@@ -44,34 +44,19 @@ t.test('a warning of the server stays one only if the author of a service can ac
     t.equal(shown(msg), undefined, msg)
   t.equal(shown('something new', { remedy: 'do this' }), 'something new; do this')
   t.equal(shown('something new', {}, 'error'), 'something new')
-  t.equal(shown('the data of this member is corrupt'), 'the data of this member is corrupt')
-  for (const msg of [
-    'replaced a lost file; keep clean-ups away from this directory',
-    'replacing a member that lost its data',
-    'set old data aside',
-    'removed old data, which could not be kept',
-    'set a damaged store aside; its state is made again from the log',
-    'found hash mismatch',
-    'request sent was ignored by remote peer due to cluster ID mismatch',
-    'failed to sync the store',
-    'failed to reclaim disk space',
-    'failed to make room on the disk',
-    'this member refuses calls until it is promoted; start the other members',
-    'failed to write the audit log; its lines wait',
-    'dropped audit lines',
-    'failed to load changed keys of JWT tokens; the former ones stay in use',
-    'failed to record the restore in the archive; the next start tries again',
-  ])
-    t.equal(shown(msg), msg)
-  const unprotected = 'the witness does not protect this member'
-  t.equal(shown(unprotected, { cause: 'no bucket' }), `${unprotected}: no bucket`)
-  t.match(shown('slow fdatasync'), /disk of dataDir/)
+  t.equal(shown('the data of this member is corrupt'), undefined, 'the words do not count')
+  for (const event of ['data-at-risk', 'calls-refused', 'setting'])
+    t.equal(shown('any words', { event, cause: 'no bucket' }), 'any words: no bucket')
+  for (const event of ['waiting', 'health-check-failed', 'listener-failed'])
+    t.equal(shown('any words', { event }, 'error'), undefined)
+  for (const event of ['of a later release', 'constructor', 5]) t.equal(shown('any words', { event }), undefined)
+  t.match(shown('any words', { event: 'slow-disk' }), /disk of dataDir/)
   t.equal(
-    shown('the disk is low', { remedy: 'disarm the alarm' }, 'error'),
-    'the disk is low; free space on the disk of dataDir',
+    shown('any words', { event: 'disk-full', remedy: 'disarm the alarm' }, 'error'),
+    'any words; free space on the disk of dataDir',
   )
   t.equal(
-    shown('waiting', { task: 'end the alarm NOSPACE', why: 'member 1 has no room' }),
+    shown('any words', { event: 'waiting', code: 'space-alarm', why: 'member 1 has no room' }),
     'writes are refused until every member has space: member 1 has no room',
   )
 })
@@ -85,18 +70,9 @@ t.test('by default each warning goes to standard error once, as one line', async
 
 t.test('reads records of the server, and takes any other text for an error', async (t) => {
   const line = parseServerLogLine(
-    '{"level":"fatal","ts":"t","msg":"discovery failed","error":"in use","remedy":"stop it"}',
+    '{"level":"fatal","ts":"t","msg":"discovery failed","error":"in use","remedy":"stop it","event":"start-failed"}',
   )
   t.equal(summarizeLogLine(line), 'in use; stop it')
-  t.equal(parseServerLogLine('{"level":"warn","msg":"waiting"}').level, 'info')
-  t.equal(
-    parseServerLogLine('{"level":"warn","msg":"peer became inactive","error":"the member closes the link"}').level,
-    'info',
-  )
-  t.equal(
-    parseServerLogLine('{"level":"warn","msg":"peer became inactive","error":"Connection dropped"}').level,
-    'warn',
-  )
   for (const text of ['FATAL ERROR: out of memory', 'null', '5', '{"level":"x","msg":"m"}', '{"level":"warn"}'])
     t.same(parseServerLogLine(text), { level: 'error', message: text, fields: {} })
 })

@@ -1,6 +1,7 @@
 // Passes the log of a member to the program's logger.
 
 import { errorText } from '../../base/index.js'
+import type { LogEvent, WaitCode } from '../../env/index.js'
 import { systemClock } from '../../host/index.js'
 import type { LogLine } from '../embed/api.js'
 import type { LevelLogger, MemberOptions } from './api.js'
@@ -13,39 +14,44 @@ const REPEAT_MS = 60_000
 const REMEMBERED_MAX = 1000
 const LEVELS: readonly unknown[] = ['debug', 'info', 'warn', 'error', 'panic', 'fatal']
 
-/** Message of the log line in which the server says what its start is waiting for. */
-export const WAITING = 'waiting'
-
-/** The task that the server waits with while the alarm NOSPACE refuses writes (src/member/auto-disarm.ts). */
-const NO_SPACE_TASK = 'end the alarm NOSPACE'
-
-/** Errors that `startMember` reports in its own words. */
-const REPORTED: ReadonlySet<string> = new Set(['Health check error', 'creating peer listener failed'])
-
 /**
- * The server's warnings that the author of a service can act on, with a remedy unless they explain themselves. A warning
- * that is not listed, and has no field `remedy`, is lowered to `info`. Most are diagnostics for operators of etcd, or
- * come with every deployment, so users would learn to ignore warnings.
+ * How each event of the server reaches the author of a service, who can act on it: with a remedy, as it is if it explains
+ * itself, or as `info` if `startMember` reports it in its own words. A warning without an event or a field `remedy` is
+ * lowered to `info` too. Most are diagnostics for operators of etcd, or come with every deployment, so users would
+ * learn to ignore warnings.
  */
-const WARNINGS: readonly (readonly [RegExp, string?])[] = [
-  [/^peer became inactive/, 'another member is down or cut off; `quorate status` shows which'],
-  [/^cannot reach a quorum/, 'start the other instances, or repair the network to them'],
-  [/^slow fdatasync|^the disk (?:has stalled|holds|keeps)/, 'writes wait for the disk of dataDir; use a faster one'],
-  [/^the disk (?:is low|is full|quota)/, 'free space on the disk of dataDir'],
-  [/^database space exceeded/, 'delete keys, or raise quotaBackendBytes'],
-  [/^prober found high clock drift/, 'synchronize the clocks of the machines'],
-  [/^the member has less memory/, 'raise quorateMemoryLimit'],
-  // Harm to the data.
-  [/corrupt|diverged|misses entries|^rebuilding this member|^another process runs with|was moved or replaced/],
-  [/damaged|hash mismatch|cluster ID mismatch|old data|lost its data|^replaced a lost file/],
-  // Causes of calls that stay refused.
-  [/^failed to (?:sync the store|reclaim disk space|make room)|^this member refuses calls/],
-  // Consequences of options that the program has set.
-  [/--[a-z]|limit|witness|encrypt|audit|archive|keys of JWT|^pprof is enabled/],
-]
+const EVENTS: Readonly<Record<LogEvent, { readonly remedy: string } | 'as it is' | 'info'>> = {
+  'peer-down': { remedy: 'another member is down or cut off; `quorate status` shows which' },
+  'no-quorum': { remedy: 'start the other instances, or repair the network to them' },
+  'clock-drift': { remedy: 'synchronize the clocks of the machines' },
+  'slow-disk': { remedy: 'writes wait for the disk of dataDir; use a faster one' },
+  'disk-full': { remedy: 'free space on the disk of dataDir' },
+  'quota-exceeded': { remedy: 'delete keys, or raise quotaBackendBytes' },
+  'low-memory': { remedy: 'raise quorateMemoryLimit' },
+  'data-at-risk': 'as it is',
+  'calls-refused': 'as it is',
+  setting: 'as it is',
+  'start-failed': 'as it is',
+  waiting: 'info',
+  'health-check-failed': 'info',
+  'listener-failed': 'info',
+}
 
-/** Cause that needs no action: a peer has stopped gracefully. */
-const CLEAN_STOP = 'the member closes the link'
+/** What the server waits for. */
+export interface Wait {
+  readonly why: string
+  readonly code?: WaitCode | undefined
+}
+
+/** Returns undefined for an event that this release does not know: the package may have been replaced meanwhile. */
+const eventOf = ({ event }: Fields): LogEvent | undefined =>
+  typeof event === 'string' && Object.hasOwn(EVENTS, event) ? (event as LogEvent) : undefined
+
+/** Returns the wait that a line of the server reports, if any. */
+export const waitIn = ({ fields }: LogLine): Wait | undefined =>
+  eventOf(fields) === 'waiting' && typeof fields['why'] === 'string'
+    ? { why: fields['why'], code: fields['code'] as WaitCode | undefined }
+    : undefined
 
 /** @throws TypeError */
 export function logTo(logger: MemberOptions['logger']): Log {
@@ -109,17 +115,18 @@ export function parseServerLogLine(text: string): LogLine {
 
 type Fields = Readonly<Record<string, unknown>>
 
-/** Applies `REPORTED` and `WARNINGS` to a line of the server. */
+/** Applies `EVENTS` to a line of the server. */
 function forService(line: LogLine): LogLine {
-  const { level, message, fields } = line
-  if (REPORTED.has(message)) return { ...line, level: 'info' }
+  const { level, fields } = line
   if (level !== 'warn' && level !== 'error') return line
+  const wait = waitIn(line)
   // The alarm stops the writes of every instance, but only the one that is full logs an error.
-  if (message === WAITING && fields['task'] === NO_SPACE_TASK)
-    return { level, message: 'writes are refused until every member has space', fields: { reason: fields['why'] } }
-  const known = fields['error'] === CLEAN_STOP ? undefined : WARNINGS.find(([pattern]) => pattern.test(message))
-  if (known?.[1] !== undefined) return { ...line, fields: { ...fields, remedy: known[1] } }
-  return known !== undefined || level === 'error' || 'remedy' in fields ? line : { ...line, level: 'info' }
+  if (wait?.code === 'space-alarm')
+    return { level, message: 'writes are refused until every member has space', fields: { reason: wait.why } }
+  const event = eventOf(fields)
+  const shown = event !== undefined ? EVENTS[event] : level === 'error' || 'remedy' in fields ? 'as it is' : 'info'
+  if (shown === 'info') return { ...line, level: 'info' }
+  return shown === 'as it is' ? line : { ...line, fields: { ...fields, ...shown } }
 }
 
 /** Returns a line as one sentence: its message, its cause and its remedy. */
@@ -127,6 +134,6 @@ export function summarizeLogLine({ message, fields }: LogLine): string {
   const { error, reason, remedy } = fields
   const cause = [error, reason, fields['cause']].filter((text) => typeof text === 'string')
   // Omit `discovery failed`. etcd uses it for most failed starts, and it would mislead the reader.
-  const subject = message === 'discovery failed' ? [] : [message]
+  const subject = eventOf(fields) === 'start-failed' ? [] : [message]
   return [[...subject, ...cause].join(': '), ...(typeof remedy === 'string' ? [remedy] : [])].join('; ')
 }

@@ -14,8 +14,8 @@ import { errorText } from '../../base/index.js'
 import { withoutListenerLimit } from '../../client/index.js'
 import { pause } from '../../env/index.js'
 import { stayAwake, systemClock } from '../../host/index.js'
-import { type Log, WAITING, summarizeLogLine, parseServerLogLine } from './log.js'
-import { FINAL_CODES, type MemberSetup, STOP_MS, type Standing } from './messages.js'
+import { type Log, type Wait, summarizeLogLine, parseServerLogLine, waitIn } from './log.js'
+import { FINAL_CODES, type MemberSetup, RESTART_CODE, STOP_MS, type Standing } from './messages.js'
 
 /** Pauses before the restarts of a member that keeps failing. After the last one it is given up. */
 const PAUSES_MS = [100, 500, 1000, 2000, 4000]
@@ -28,11 +28,6 @@ const RECOVERED_MS = 10_000
 const NOT_INHERITED = /^(?:ETCD_.*|NODE_OPTIONS|NODE_UNIQUE_ID|NOTIFY_SOCKET|WATCH_REPORT_DEPENDENCIES)$/i
 /** The line of Node's report of an uncaught exception that names it. The stack and Node's version follow. */
 const UNCAUGHT = /^\w*Error\b/
-/**
- * Failures of a member that has opened its data. It exits with them in order to be started again, and then heals: for
- * example on an old copy of its disk.
- */
-const NEEDS_RESTART = /^fatal error; shutting down|found data inconsistency with peers/
 
 interface Exit {
   readonly code: number | null
@@ -52,7 +47,7 @@ export class MemberProcess {
   #child: ChildProcess | undefined
   #differences: Standing['differences']
   #hasStarted = false
-  #waitsFor: string | undefined
+  #waitsFor: Wait | undefined
   #running: Promise<void> | undefined
 
   /** @throws Error if the package has been bundled, or this is Deno */
@@ -82,7 +77,7 @@ export class MemberProcess {
   }
 
   /** The latest reason that the server has logged for waiting during its start. */
-  get waitsFor(): string | undefined {
+  get waitsFor(): Wait | undefined {
     return this.#waitsFor
   }
 
@@ -118,7 +113,7 @@ export class MemberProcess {
           `another worker has changed whether ${this.#setup.directory} has peers; restart with its options`,
         )
       // Report a failed first start at once. Causes such as a port or a directory in use do not go away with retries.
-      if (code !== null && !this.#hasStarted && !NEEDS_RESTART.test(reason))
+      if (code !== null && code !== RESTART_CODE && !this.#hasStarted)
         throw new Error(`the member cannot start: ${reason}`)
       if (servedMs >= RECOVERED_MS) failures = 0
       const pauseMs = PAUSES_MS[failures]
@@ -169,8 +164,7 @@ export class MemberProcess {
     let lastError: string | undefined
     for await (const text of stderr ? createInterface({ input: stderr }) : []) {
       const line = parseServerLogLine(text)
-      const { why } = line.fields
-      if (line.message === WAITING && typeof why === 'string') this.#waitsFor = why
+      this.#waitsFor = waitIn(line) ?? this.#waitsFor
       if (UNCAUGHT.test(text)) uncaught = text
       if (line.level === 'error') lastError = summarizeLogLine(line)
       if (line.level === 'fatal' || line.level === 'panic') fatal.push(summarizeLogLine(line))

@@ -43,5 +43,11 @@ export const FINAL_CODES = {
   otherStore: 65,
 } as const
 
+/**
+ * Exit code of a member that has failed after it opened its data. It is started again even during the first start, and
+ * then heals: for example on an old copy of its disk.
+ */
+export const RESTART_CODE = 66
+
 /** Time after which a member that is told to stop kills itself. Its log is durable, so that loses nothing. */
 export const STOP_MS = 9000

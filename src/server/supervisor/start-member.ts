@@ -24,7 +24,7 @@ import type { TlsOptions } from '../../client/api.js'
 import { type Certificates, deriveCertificates } from './certificates.js'
 import { logReports } from './client-reports.js'
 import { MemberDirectory } from './directory.js'
-import { type Log, logTo } from './log.js'
+import { type Log, type Wait, logTo } from './log.js'
 import type { MemberProcess } from './member-process.js'
 import { NON_FLAG_OPTIONS, buildMemberSetup } from './member-setup.js'
 import { type ProcessShare, shareProcess } from './shared-process.js'
@@ -118,7 +118,7 @@ async function untilServed(
   const report = new WaitReport(log, systemClock.monotonicMs())
   const problemsOfOthers = () => Promise.all(others.map((peer) => probeReadiness(peer, tls)))
   for (let problems: ReadinessProblem[] | undefined; ; problems = undefined) {
-    let ownReason: string | undefined
+    let ownReason: Wait | undefined
     if (own === undefined) {
       problems = await problemsOfOthers()
       if (problems.includes(undefined)) return

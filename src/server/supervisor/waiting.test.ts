@@ -19,7 +19,9 @@ t.test('a new member that waits for a dead one says to remove that, also if it i
   for (const problem of [undefined, 'is not reachable']) {
     let reason: unknown
     const report = new WaitReport(({ fields }) => void (reason = fields['reason']), 0)
-    report.tell([dead], [problem], 'c (1f, https://c:2380) must be connected for 5 s first', 60_000)
-    t.match(reason, /must be connected .* remove it first/)
+    report.tell([dead], [problem], { why: 'c is needed', code: 'absent-members' }, 60_000)
+    t.match(reason, /c is needed; .* remove it first/)
+    report.tell([dead], [problem], { why: 'c must be connected for 5 s first' }, 60_000)
+    t.notMatch(reason, /remove/)
   }
 })

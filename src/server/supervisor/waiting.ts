@@ -3,7 +3,7 @@
 import { errorCode, errorText } from '../../base/index.js'
 import { getFromMember } from '../../net/index.js'
 import type { Certificates } from './certificates.js'
-import type { Log } from './log.js'
+import type { Log, Wait } from './log.js'
 import { type Address, clientUrlOf, peerUrlOf } from './topology.js'
 
 const PROBE_MS = 2000
@@ -12,10 +12,10 @@ const PATIENCE_MS = 2000
 const REPEAT_MS = 30_000
 /** Errors that suggest that a member distrusts our certificate: it closes the connection right after the handshake. */
 const REFUSED_US = /^(?:ECONNRESET|EPIPE|ERR_SSL_.*ALERT.*)$/
+/** The words of Go and of OpenSSL. */
 const UNKNOWN_CA = /unknown authority|unable to (?:verify|get)|self-signed/
 
 /** The leader does not promote a new member while that needs the vote of one that is down. */
-const NEEDS_ABSENT = /must be connected for/
 const REMOVE_FIRST = 'if one of these is gone for good, remove it first, with `quorate member remove ID`'
 
 const NOT_READY = 'is not ready'
@@ -47,11 +47,14 @@ export async function probeReadiness(
 }
 
 /** Returns the reason for a wait in which the member that holds this worker's directory has `problem`, if that is one. */
-export const holderProblem = (problem: ReadinessProblem): string | undefined =>
+export const holderProblem = (problem: ReadinessProblem): Wait | undefined =>
   (problem ?? NOT_READY) === NOT_READY
     ? undefined
-    : `the member that holds dataDir ${problem}; ` +
-      'if it runs in another container or on another machine, give each instance a dataDir of its own'
+    : {
+        why:
+          `the member that holds dataDir ${problem}; ` +
+          'if it runs in another container or on another machine, give each instance a dataDir of its own',
+      }
 
 export class WaitReport {
   readonly #log: Log
@@ -77,15 +80,16 @@ export class WaitReport {
   tell(
     peers: readonly Address[],
     problems: readonly ReadinessProblem[],
-    waitsFor: string | undefined,
+    waitsFor: Wait | undefined,
     nowMs: number,
   ): void {
     this.#dueMs = nowMs + PATIENCE_MS
     const missing = peers.flatMap(({ name }, i) =>
       (problems[i] ?? NOT_READY) === NOT_READY ? [] : `${name} ${problems[i]}`,
     )
-    const blocked = waitsFor !== undefined && NEEDS_ABSENT.test(waitsFor) ? [waitsFor, REMOVE_FIRST] : []
-    const reason = [...missing, ...blocked].join('; ') || (waitsFor ?? 'the members are starting, or have no quorum')
+    const blocked = waitsFor?.code === 'absent-members' ? [waitsFor.why, REMOVE_FIRST] : []
+    const reason =
+      [...missing, ...blocked].join('; ') || (waitsFor?.why ?? 'the members are starting, or have no quorum')
     if (reason === this.#last && nowMs - this.#lastMs < REPEAT_MS) return
     this.#last = reason
     this.#lastMs = nowMs

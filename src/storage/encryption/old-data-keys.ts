@@ -19,7 +19,6 @@ const PIECE_BYTES = 1024 * 1024
 const LEVELDB_FILE = /^\d+\.(?:ldb|sst|log)(?:\.broken)?$/
 /** Names that the search skips. Opening and closing LevelDB's LOCK file would release this process's lock on it. */
 const WITHOUT_DATA = ['lost+found', 'LOCK']
-const STORE_NEEDS = 'the store needs it until the next defragmentation'
 
 export interface OldDataKeysParts {
   /** The underlying file system, which does not decrypt. */
@@ -63,7 +62,7 @@ export class OldDataKeys {
         logger.info('dropped old data keys', { count: unneeded.length, left: this.#keyring.fingerprints.length })
         this.#lastReport = undefined
       } else if (holder !== undefined) {
-        if (holder.reason !== STORE_NEEDS) this.#holderPath = holder.path
+        if (!this.#stores.includes(holder.path)) this.#holderPath = holder.path
         this.#report(holder.reason, holder.path)
       }
     } catch (error) {
@@ -77,6 +76,10 @@ export class OldDataKeys {
     this.#isClosed = true
   }
 
+  get #stores(): string[] {
+    return STORE_DIRECTORIES.map((name) => `${this.#directories.memberDir}/${name}`)
+  }
+
   #report(reason: string, path: string): void {
     if (this.#lastReport !== reason + path) this.#parts.logger.info('keeping an old data key', { reason, path })
     this.#lastReport = reason + path
@@ -86,7 +89,7 @@ export class OldDataKeys {
     const { fs } = this.#parts
     const { memberDir, walDir } = this.#directories
     const search: Search = { unneeded: this.#keyring.fingerprints.slice(1).reverse() }
-    const stores = STORE_DIRECTORIES.map((name) => `${memberDir}/${name}`)
+    const stores = this.#stores
     for (const path of stores) {
       if (!(await fs.exists(path))) continue
       const oldest = this.#keyring.stores.get(path)
@@ -94,7 +97,7 @@ export class OldDataKeys {
         search,
         oldest === undefined ? 0 : search.unneeded.findIndex((key) => equalBytes(key, oldest)),
         path,
-        STORE_NEEDS,
+        'the store needs it until the next defragmentation',
       )
     }
     const roots = walDir.startsWith(`${memberDir}/`)

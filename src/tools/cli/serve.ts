@@ -50,10 +50,13 @@ const OPEN_FILES_DEFAULT = 20_000
 export { claimDirectory } from './claim-directory.js'
 
 /** Arranges for `shutdown` to run when the server has to stop, and then ends the process. */
-type OnStop = (logger: ProcessLogger, shutdown: () => Promise<void>) => unknown
+export type OnStop = (logger: ProcessLogger, shutdown: () => Promise<void>) => unknown
 
-/** `args` are the flags. Resolves when the server runs. By default, a signal ends the process. */
-export async function serve(args: readonly string[], onStop: OnStop = onStopSignal): Promise<void> {
+/**
+ * `args` are the flags. Resolves when the server runs. By default, a signal ends the process. `restartCode` is the exit
+ * code for failures that another start may heal.
+ */
+export async function serve(args: readonly string[], onStop: OnStop = onStopSignal, restartCode = 1): Promise<void> {
   disablePretenuring()
   delayTurboFan(cpuLimit())
   const outcome = loadServerConfig(args)
@@ -65,10 +68,10 @@ export async function serve(args: readonly string[], onStop: OnStop = onStopSign
     process.exitCode = outcome.code
     return
   }
-  await run(outcome, onStop)
+  await run(outcome, onStop, restartCode)
 }
 
-async function run({ config, lines }: RunOutcome, onStop: OnStop): Promise<void> {
+async function run({ config, lines }: RunOutcome, onStop: OnStop, restartCode: number): Promise<void> {
   setUpProcess('etcd')
   // Free the memory that is left over from a first start, which compiles every function for the code cache.
   trimHeap()
@@ -79,7 +82,7 @@ async function run({ config, lines }: RunOutcome, onStop: OnStop): Promise<void>
   logRuntimeWarnings(logger)
   write(logger, lines)
   warnOfHostLimits(logger)
-  const onFatal = (error: Error): void => logger.fatal('fatal error; shutting down', { error })
+  const onFatal = (error: Error): void => logger.fatal('fatal error; shutting down', { error }, restartCode)
   process.on('uncaughtException', onFatal)
   let processMetrics: { close(): void } | undefined
   const runner: ServerRunner = new ServerRunner(config, {
@@ -99,10 +102,10 @@ async function run({ config, lines }: RunOutcome, onStop: OnStop): Promise<void>
       budget = host.memory
       return { ...host, logger, metrics, onFatal, onRemoved }
     },
-    onReopen: (opened) => void mustOpen(opened, runner, config, logger).catch(onFatal),
+    onReopen: (opened) => void mustOpen(opened, runner, config, logger, restartCode).catch(onFatal),
   })
   onStop(logger, () => runner.close())
-  await mustOpen(runner.open(), runner, config, logger)
+  await mustOpen(runner.open(), runner, config, logger, restartCode)
 }
 
 function hostOf(
@@ -134,6 +137,7 @@ async function mustOpen(
   runner: ServerRunner,
   { dataDir, walDir }: RunOutcome['config'],
   logger: ProcessLogger,
+  restartCode: number,
 ): Promise<void> {
   try {
     await opened
@@ -142,7 +146,7 @@ async function mustOpen(
     const remedy = await ownerAdvice(failure.fields['error'], [dataDir, walDir])
     logger.log(failure.level, failure.message, { ...failure.fields, ...(remedy !== undefined && { remedy }) })
     if (failure.advice !== undefined) logger.log(failure.level, failure.advice)
-    process.exit(failure.exitCode)
+    process.exit(failure.mayHeal ? restartCode : failure.exitCode)
   }
   const { server } = runner
   if (server?.isServing !== true) return

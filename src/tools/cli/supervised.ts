@@ -1,7 +1,14 @@
 // Runs the server for the program that has started this process (src/server/supervisor/member-process.ts).
 
 import { once } from 'node:events'
-import { FINAL_CODES, type MemberSetup, STOP_MS, type Standing } from '../../server/supervisor/messages.js'
+import {
+  FINAL_CODES,
+  type MemberSetup,
+  RESTART_CODE,
+  STOP_MS,
+  type Standing,
+} from '../../server/supervisor/messages.js'
+import type { OnStop } from './serve.js'
 import { ignoreSignals } from './signals.js'
 
 /**
@@ -35,12 +42,13 @@ export async function serveParent(): Promise<void> {
     process.exitCode = FINAL_CODES.removed
     claim.recordRemoval()
   })
-  await serve(setup.flags, (logger, shutdown) => {
+  const onStop: OnStop = (logger, shutdown) => {
     stop = () => {
       logger.info('the program has ended or closed its member; shutting down')
       void shutdown().finally(() => process.exit(0))
     }
-  })
+  }
+  await serve(setup.flags, onStop, RESTART_CODE)
   tell({ differences: [] })
 }
 
