@@ -57,8 +57,8 @@ export interface RowSource {
  */
 export interface BackendView extends RowSource {
   /**
-   * Checks the files of this view whose checksums a scan ignores. Call it before rows are passed on or rewritten, which
-   * would give a corrupt row a valid checksum. Absent if scans check all that they read.
+   * Checks what a scan cannot: the checksums of LevelDB's tables, and that no row is missing. Call it before rows are
+   * passed on or rewritten, which would hide the loss of one. Absent if scans check all that they read.
    * @throws StoreFileCorrupt
    */
   verify?(): Promise<void>

@@ -137,7 +137,8 @@ for (const isEncrypted of [false, true]) {
     await t.rejects(clients[0].collect('Maintenance/Snapshot', {}))
     if (!t.passing()) return
     t.equal((await server.exited).code, 1)
-    t.match(server.log, /\.ldb: corrupt block at offset/)
+    // The snapshot reads the row while its table is verified, so either checksum may fail first.
+    t.match(server.log, /\.ldb: corrupt block at offset|of the bucket authRoles is corrupt/)
     await server.restart()
     const { perm } = await clients[1].call<{ perm: { key: Buffer }[] }>('Auth/RoleGet', { role: 'reader' })
     t.equal(String(perm[0]!.key), String(PERMISSION))

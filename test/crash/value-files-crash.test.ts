@@ -603,15 +603,13 @@ t.test(
   },
 )
 
-t.test('refuses a store with a short or missing value file, and one of a later format', async (t) => {
+t.test('refuses a store with a short or missing value file', async (t) => {
   const machine = await new Machine(5).filled()
   const path = (await machine.paths('.val'))[1]!
   machine.fs.replace(path, machine.fs.content(path).subarray(0, -1))
   await t.rejects(machine.open(), StoreFileCorrupt)
   await machine.fs.remove(path)
   await rejects(t, machine.open(), new StoreFileCorrupt(path, 'missing'))
-  await machine.catalogue.write([{ bucket: 'key', key: VERSION_KEY, value: Buffer.of(3) }])
-  await rejects(t, machine.open(), { name: 'Error', message: /format 3 of a later release/ })
 })
 
 t.test('upgrades a store of format 1 through a crash or an error at any step', async (t) => {
@@ -637,4 +635,60 @@ t.test('upgrades a store of format 1 through a crash or an error at any step', a
     if (catalogue.keyRowBytes > 200) t.fail(`step ${steps}: old rows are left`)
   }
   t.ok(steps > 100, `${steps} steps`)
+})
+
+/** Leaves a closed store of format 2, which has no checksums in its catalogue. */
+async function ofFormat2(seed: number): Promise<Machine> {
+  const machine = new Machine(seed)
+  await machine.catalogue.write([{ bucket: 'key', key: VERSION_KEY, value: Buffer.of(2) }])
+  const store = await machine.open({ keepsFormat: true })
+  await machine.fill(store, 40)
+  await store.close()
+  return machine
+}
+
+t.test('upgrades a store of format 2 through a crash or an error at any step', async (t) => {
+  let steps = 0
+  for (let isDone = false; !isDone; steps++) {
+    const machine = await ofFormat2(1)
+    const { catalogue, fs, model, random } = machine
+    fs.crash({ random, [steps % 2 === 0 ? 'crashAt' : 'failAt']: 1 + (steps >> 1) })
+    await machine.open().then(() => (isDone = true), mustBeDisk)
+    for (const keepsFormat of [true, false, false]) {
+      fs.crash({ random })
+      const { length } = catalogue.batches
+      if ((await stateOf(await machine.open({ keepsFormat }))) !== (await stateOf(model))) t.fail(`step ${steps}`)
+      if (keepsFormat && catalogue.batches.length > length) t.fail('a reader has changed the store')
+    }
+    if (catalogue.get('meta', Buffer.from('index'))!.length !== 12) t.fail(`step ${steps}: no checksum`)
+  }
+  t.ok(steps > 20, `${steps} steps`)
+})
+
+t.test('a store of format 2 opens on a full disk, and gets its checksums once there is space', async (t) => {
+  const machine = await ofFormat2(1)
+  const indexBytes = (): number => machine.catalogue.get('meta', Buffer.from('index'))!.length
+  const store = await machine.open({ freeBytes: async () => 0 })
+  await machine.fill(store, 5)
+  await store.close()
+  t.same([machine.warnings, indexBytes()], [['the disk has no space to give all rows of the store a checksum'], 8])
+  t.equal(await stateOf(await machine.open()), await stateOf(machine.model))
+  t.same([machine.warnings.length, indexBytes()], [1, 12])
+})
+
+t.test('the daily check and a defragmentation find a corrupt lease, and so does the next start', async (t) => {
+  for (const isDaily of [true, false]) {
+    const machine = new Machine(1)
+    const store = await machine.open()
+    const lease: BackendRow = { bucket: 'lease', key: Buffer.of(1), value: Buffer.alloc(8) }
+    await store.write([lease])
+    await machine.catalogue.write([lease])
+    if (isDaily)
+      for (let hours = 0; hours < 48; hours++) await machine.clock.advance(HOUR_MS).then(() => machine.pass(2))
+    else await t.rejects(store.reclaim(), StoreFileCorrupt)
+    t.same(machine.damages, ['/store: the row 01 of the bucket lease is corrupt'])
+    await t.rejects(store.write([]), StoreFileCorrupt)
+    await store.close()
+    await t.rejects(machine.open(), StoreFileCorrupt)
+  }
 })

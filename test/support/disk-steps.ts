@@ -43,7 +43,7 @@ export async function runDiskSteps(
     for await (const slice of backend.scan('meta', EMPTY_BYTES, undefined)) rows.push(...slice)
     await backend.close()
     const meta = (key: Uint8Array) => rows.find((row) => equalBytes(row.key, key))?.value
-    return { needsUpgrade: false, isSealed: false, meta, rowTotals: NO_ROW_TOTALS }
+    return { format: 3, needsUpgrade: false, isSealed: false, meta, rowTotals: NO_ROW_TOTALS }
   }
   for (let isImported = false; ;) {
     const survey = await surveyDirectory(directory, { fs, encryption: undefined, surveyStore })

@@ -106,12 +106,12 @@ function withStore<T>(
   return whenUnlocked(member, async () => {
     const keyring = await Keyring.read(member.fs, memberDir, keys)
     const fs = keyring === undefined ? member.fs : sealedFileSystem(member.fs, keyring)
-    const options = { ...member, fs, logger: silentLogger, hintOf, keepsFormat: access === 'read' }
+    const options = { ...member, fs, logger: silentLogger, hintOf, keepsFormat: true }
     const directories = levelDirectories(fs, memberDir, async (path) => {
       // Leave conversions to a member's start, which checks the disk space first. An older release may also still need
       // the store in its present format.
       const found = access === 'write' ? await surveyStore(path, options) : undefined
-      if (found !== undefined && (found.needsUpgrade || found.isSealed !== (keyring !== undefined)))
+      if (found !== undefined && (found.format === 1 || found.isSealed !== (keyring !== undefined)))
         throw new Error(`${path} has to be converted first: start the member once`)
       return openDiskStore(path, options)
     })

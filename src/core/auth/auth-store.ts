@@ -8,7 +8,7 @@ import { authpb, encodeLosslessText, decodeLosslessText } from '../../proto/inde
 /** The role with all permissions, and the user who must have it while authentication is on. */
 export const ROOT = 'root'
 
-const ENABLED = Buffer.from('authEnabled')
+export const ENABLED_KEY = Buffer.from('authEnabled')
 const REVISION = Buffer.from('authRevision')
 /** Auth revision of a store that never had a user. */
 export const FIRST_AUTH_REVISION = 1
@@ -28,7 +28,7 @@ export class AuthStore {
 
   /** Loads a row of the bucket `auth`. */
   load(key: Uint8Array, value: Uint8Array): void {
-    if (ENABLED.equals(key)) this.#enabled = value.length === 1 && value[0] === 1
+    if (ENABLED_KEY.equals(key)) this.#enabled = value.length === 1 && value[0] === 1
     else if (REVISION.equals(key))
       this.#revision = Math.max(FIRST_AUTH_REVISION, Number(Buffer.from(value).readBigUInt64BE()))
   }
@@ -114,7 +114,7 @@ export class AuthStore {
   setEnabled(enabled: boolean): void {
     this.#changes++
     this.#enabled = enabled
-    this.#sink.put('auth', ENABLED, Buffer.from([enabled ? 1 : 0]))
+    this.#sink.put('auth', ENABLED_KEY, Buffer.from([enabled ? 1 : 0]))
   }
 
   raiseRevision(): void {

@@ -195,8 +195,9 @@ export async function estimateStepSpace(
       return bytes === 0 ? undefined : needs(bytes, bytes)
     }
     case 'upgrade': {
+      // Only format 1 has revisions to copy. A store of format 2 is upgraded as far as the disk allows.
       const bytes = store.kind === 'found' ? storeBytesOf(store.rowTotals, false) : 0
-      return needs(bytes, bytes)
+      return bytes === 0 ? undefined : needs(bytes, bytes)
     }
     case 'encrypt': {
       // The store, the WAL and the other files are encrypted one after the other, and each original is deleted once it

@@ -1,7 +1,7 @@
 // A member's store on disk: the bucket `key` in value files, everything else in the catalogue, which is a LevelDB in
 // the same directory (docs/internals/storage.md).
 
-import { formatMs, keyOf } from '../../base/index.js'
+import { EMPTY_BYTES, formatMs, keyOf } from '../../base/index.js'
 import {
   type Backend,
   type BackendRow,
@@ -18,24 +18,34 @@ import {
   neededFilesOf,
 } from '../../env/index.js'
 import type { ReopeningOptions } from '../leveldb/index.js'
+import { CheckedCatalogue, FORMAT_VERSION } from './checked-catalogue.js'
 import { UpkeepSpaceMeter } from './disk-room.js'
 import { FetchQueue } from './fetch-queue.js'
 import { HEAD_BYTES, type HintExtractor } from './file-format.js'
-import { detectStoreFormat, readFormat1, removeOldRows, upgrade } from './format-1.js'
+import { readFormat1, removeOldRows, upgrade } from './format-1.js'
 import { withFullSync } from './full-sync.js'
 import { ValueView } from './locators.js'
 import type { KeyRenewal } from './renewal.js'
 import { IncrementalSyncer } from './incremental-syncer.js'
 import { ValueFileUpkeep } from './upkeep.js'
 import type { ValueFile } from './value-file.js'
-import { FORMAT_VERSION, ValueLog } from './value-log.js'
+import { ValueLog } from './value-log.js'
 
 const FILE_BYTES = 64 * 1024 * 1024
 const SLICE_BYTES = 256 * 1024
+/** Bytes of leases that are checked in one turn. */
+const CHECK_SLICE_BYTES = 16 * 1024
+/** Disk space for each byte of rows that get a checksum: they are small, and go to LevelDB's log and then to a table. */
+const UPGRADE_GROWTH = 4
 /** An address is the number of a value file times this, plus an offset in it. */
 const FILE_ADDRESSES = 2 ** 29
 /** LevelDB's tables and logs. Its file LOCK must never be opened: closing it would release the lock. */
 const CATALOGUE_FILE = /^\d+\.(?:ldb|sst|log)$/
+/**
+ * Empty file that tells the next start to check the leases before it serves. It is the `.suspect` of a value file that
+ * never exists, so the first write removes it.
+ */
+const SUSPECT_LEASES = '00000000.suspect'
 
 /**
  * Returns the most value files that a member within its quota may have open. The files take up to twice the size of
@@ -49,7 +59,7 @@ export interface DiskStoreOptions extends ReopeningOptions {
   readonly logger: Logger
   readonly hintOf: HintExtractor
   /**
-   * Called when a value or a table of the open store is found corrupt; the next attempt to open it then throws
+   * Called when a value, a row or a table of the open store is found corrupt; the next attempt to open it then throws
    * `StoreFileCorrupt`. Setting this option also enables the background check of all values and tables.
    */
   readonly onCorruption?: (error: StoreFileCorrupt) => void
@@ -57,7 +67,7 @@ export interface DiskStoreOptions extends ReopeningOptions {
   readonly onChecked?: () => void
   /** Called while opening makes progress. */
   readonly onProgress?: (() => void) | undefined
-  /** Opens a store of an earlier format for reading only, instead of upgrading it. */
+  /** Opens a store of an earlier format without upgrading it. Format 1 can then only be read. */
   readonly keepsFormat?: boolean
   /** Opens the catalogue. Default: LevelDB in the store's directory. */
   readonly openCatalogue?: ((directory: string) => Promise<Backend>) | undefined
@@ -72,7 +82,7 @@ export interface DiskStoreOptions extends ReopeningOptions {
 }
 
 export class DiskStore implements Backend {
-  readonly #catalogue: Backend
+  readonly #catalogue: CheckedCatalogue
   readonly #options: DiskStoreOptions
   readonly #directory: string
   readonly #spaceMeter: UpkeepSpaceMeter
@@ -83,9 +93,16 @@ export class DiskStore implements Backend {
   #stage: 'opening' | 'open' | 'corrupt' | 'closed' = 'opening'
   #closing: Promise<void> | undefined
 
-  private constructor(catalogue: Backend, directory: string, options: DiskStoreOptions) {
+  private constructor(stored: Backend, directory: string, options: DiskStoreOptions) {
     const { fs, clock, logger, hintOf, renewal, fileBytes = FILE_BYTES, freeBytes = async () => Infinity } = options
-    const onCorruption = (file: ValueFile, error: StoreFileCorrupt): void => this.#noteCorruption(error, file)
+    const onCorruption = (file: ValueFile, error: StoreFileCorrupt): void =>
+      this.#noteCorruption(error, () => file.markSuspect())
+    const markLeases = (): void => fs.touchNow(`${directory}/${SUSPECT_LEASES}`)
+    const catalogue = new CheckedCatalogue(stored, {
+      directory,
+      clock,
+      onCorruption: (error, bucket) => void this.#noteCorruption(error, bucket === 'lease' ? markLeases : undefined),
+    })
     this.#catalogue = catalogue
     this.#options = options
     this.#directory = directory
@@ -107,23 +124,18 @@ export class DiskStore implements Backend {
    * @throws StoreFileCorrupt
    */
   static async open(given: Backend, directory: string, options: DiskStoreOptions): Promise<Backend> {
-    const { clock, logger, onProgress = () => undefined, keepsFormat = false } = options
-    const { fs, needsFullSync = process.platform === 'darwin' } = options
-    const catalogue = needsFullSync ? withFullSync(given, fs, directory) : given
-    const store = new DiskStore(catalogue, directory, options)
+    const { fs, onProgress = () => undefined, keepsFormat = false } = options
+    const { needsFullSync = process.platform === 'darwin' } = options
+    const store = new DiskStore(needsFullSync ? withFullSync(given, fs, directory) : given, directory, options)
+    const catalogue = store.#catalogue
     try {
       // The last batch of a killed process may still be in the drive's cache.
-      if (needsFullSync && !keepsFormat) await fs.syncDirectory(directory)
-      const { version, hasOldRows } = await detectStoreFormat(catalogue, directory)
-      if (version === 1 && keepsFormat) return await readFormat1(catalogue)
+      if (needsFullSync) await fs.syncDirectory(directory)
+      await catalogue.open()
+      if (catalogue.format === 1 && keepsFormat) return await readFormat1(catalogue)
+      if (await fs.exists(`${directory}/${SUSPECT_LEASES}`)) await store.#readLeases()
       await store.#log.open(onProgress)
-      if (hasOldRows && !keepsFormat) {
-        const startedMs = clock.monotonicMs()
-        logger.info('upgrading the store', { path: directory, format: FORMAT_VERSION })
-        if (version === 1) await upgrade(catalogue, store.#log, onProgress)
-        await removeOldRows(catalogue, onProgress)
-        logger.info('upgraded the store', { path: directory, took: formatMs(clock.monotonicMs() - startedMs) })
-      }
+      if (catalogue.lacksChecksums && !keepsFormat) await store.#upgrade(onProgress)
     } catch (error) {
       await store.close()
       throw error
@@ -215,7 +227,7 @@ export class DiskStore implements Backend {
     // tables, and re-encrypting the rows may take as much again.
     const neededBytes = (renewal === undefined ? 1 : 2) * (await this.#catalogueBytes())
     this.#spaceMeter.mustFit(await this.#spaceMeter.measure(), neededBytes)
-    // Rewriting a corrupt row would give it a valid checksum.
+    // Rewriting a corrupt table would hide the loss of a lease.
     await this.#verifyCatalogue()
     for (const bucket of BUCKETS) {
       if (renewal === undefined || bucket === 'key') continue
@@ -256,9 +268,38 @@ export class DiskStore implements Backend {
     await this.#catalogue.close()
   }
 
+  /** Brings the store to the current format. Checksums that do not fit on the disk wait for a later start. */
+  async #upgrade(onProgress: () => void): Promise<void> {
+    const [catalogue, path, { clock, logger }] = [this.#catalogue, this.#directory, this.#options]
+    const startedMs = clock.monotonicMs()
+    logger.info('upgrading the store', { path, format: FORMAT_VERSION })
+    if (catalogue.format === 1) await upgrade(catalogue, this.#log, onProgress)
+    if (catalogue.hasOldRows) await removeOldRows(catalogue, onProgress)
+    // LevelDB may compact its old tables and the new ones at any time, and fails for good if that fills the disk.
+    const compactionBytes = 2 * (await this.#catalogueBytes())
+    let neededBytes = 0
+    await catalogue.addChecksums(async (batchBytes) => {
+      onProgress()
+      neededBytes = compactionBytes + UPGRADE_GROWTH * batchBytes
+      return this.#spaceMeter.fits(await this.#spaceMeter.measure(), neededBytes)
+    })
+    if (!catalogue.lacksChecksums)
+      return logger.info('upgraded the store', { path, took: formatMs(clock.monotonicMs() - startedMs) })
+    logger.warn('the disk has no space to give all rows of the store a checksum', {
+      path,
+      remedy: `free ${2 * neededBytes} bytes, and restart the member`,
+    })
+  }
+
   async #verifyCatalogue(): Promise<void> {
     const view = this.#catalogue.view()
     await this.#verify(view).finally(() => view.close())
+    await this.#readLeases()
+  }
+
+  /** Checks the rows that neither the opening nor `verify` reads. A start and a snapshot read them anyway. */
+  async #readLeases(): Promise<void> {
+    for await (const _ of this.#catalogue.scan('lease', EMPTY_BYTES, undefined, CHECK_SLICE_BYTES));
   }
 
   async #verify(catalogue: BackendView): Promise<void> {
@@ -300,15 +341,15 @@ export class DiskStore implements Backend {
 
   /**
    * Reports corruption, and fails all later writes. A failed read may have left the state in memory half changed, and
-   * that state must not be committed. Only a value `file` needs a mark, since each start checks all tables.
+   * that state must not be committed. `mark` points the next start to it, if that would not find it by itself.
    */
-  #noteCorruption(error: StoreFileCorrupt, file?: ValueFile): void {
+  #noteCorruption(error: StoreFileCorrupt, mark?: () => void): void {
     const { logger, onCorruption } = this.#options
     if (this.#stage !== 'open' || onCorruption === undefined) return
     this.#stage = 'corrupt'
     this.#log.fail(error)
     try {
-      file?.markSuspect()
+      mark?.()
     } catch (failure) {
       logger.warn('failed to mark a corrupt value file for the next start', { error: failure, event: 'data-at-risk' })
     }

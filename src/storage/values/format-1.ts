@@ -1,4 +1,4 @@
-// Stores of format 1, which have all rows in LevelDB: reads them, and upgrades them.
+// Stores of format 1, which have all rows in LevelDB: reads them, and upgrades them to format 2.
 //
 // Their bucket `meta` is one row among the revisions, written anew with each batch. The last such row is valid:
 //
@@ -9,7 +9,7 @@ import { compareBytes, EMPTY_BYTES, equalBytes } from '../../base/index.js'
 import type { Backend, BackendRow, BackendSlice, Bucket } from '../../env/index.js'
 import { ByteReader } from '../leveldb/byte-reader.js'
 import { bufferOf, type HintExtractor, type Row } from './file-format.js'
-import { FILE_ROW_PREFIX, FORMAT_VERSION, type ValueLog, VERSION_KEY } from './value-log.js'
+import { FILE_ROW_PREFIX, type ValueLog } from './value-log.js'
 
 const SLICE_BYTES = 8 * 1024 * 1024
 
@@ -18,23 +18,9 @@ const isMetaRow = ({ key }: Row): boolean => key.length === 26 && key[17] === 0x
 const oldRows = (catalogue: Backend, sliceBytes = SLICE_BYTES): AsyncIterable<BackendSlice> =>
   catalogue.scan('key', EMPTY_BYTES, FILE_ROW_PREFIX, sliceBytes)
 
-/**
- * Returns the store's format version, and whether LevelDB holds rows of format 1. A store of a newer format can still
- * have such rows if its upgrade was interrupted.
- * @throws Error for the format of a later release
- */
-export async function detectStoreFormat(
-  catalogue: Backend,
-  directory: string,
-): Promise<{ version: number; hasOldRows: boolean }> {
-  const hasOldRows = await hasAny(oldRows(catalogue, 1))
-  const version = catalogue.get('key', VERSION_KEY)?.[0] ?? (hasOldRows ? 1 : FORMAT_VERSION)
-  if (version > FORMAT_VERSION) throw new Error(`${directory}: the store has format ${version} of a later release`)
-  return { version, hasOldRows }
-}
-
-async function hasAny(slices: AsyncIterable<BackendSlice>): Promise<boolean> {
-  for await (const _ of slices) return true
+/** Tells whether LevelDB holds revisions. A store of format 2 can still have some if its upgrade was interrupted. */
+export async function hasFormat1Rows(catalogue: Backend): Promise<boolean> {
+  for await (const _ of oldRows(catalogue, 1)) return true
   return false
 }
 

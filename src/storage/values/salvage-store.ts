@@ -2,9 +2,10 @@
 // a time.
 
 import { EMPTY_BYTES, copyBytes, errorCode } from '../../base/index.js'
-import { type Backend, type FileHandle, KeyRefused, StoreFileCorrupt, sealerFor } from '../../env/index.js'
+import { type Backend, type Bucket, type FileHandle, KeyRefused, StoreFileCorrupt, sealerFor } from '../../env/index.js'
 import { SEALED_STORE_KEY } from '../encrypted-directory.js'
 import { BackendNotOpened, openLevelCopy } from '../leveldb/index.js'
+import { CheckedCatalogue } from './checked-catalogue.js'
 import type { DiskStoreOptions } from './disk-store.js'
 import {
   type FileExtent,
@@ -16,7 +17,7 @@ import {
   recordBytesOf,
   checksumSeedAt,
 } from './file-format.js'
-import { detectStoreFormat, readFormat1 } from './format-1.js'
+import { readFormat1 } from './format-1.js'
 import { type SalvagedRecordOrGap, salvageRecords } from './salvage-file.js'
 import { SealedRows, sealedHintOf } from './sealed-rows.js'
 import { fileNumberOf } from './value-file.js'
@@ -71,6 +72,8 @@ export type SalvageStoreOptions = Pick<DiskStoreOptions, 'fs' | 'clock' | 'hintO
 export class SalvagedStore {
   /** All buckets but `key`, or the reason why they cannot be read. */
   readonly others: Backend | Error
+  /** The bucket of each row that `others` has left out so far, by the message that describes it. */
+  readonly lostRows: ReadonlyMap<string, Bucket>
   readonly #directory: string
   readonly #options: SalvageStoreOptions
   readonly #catalogue: Backend | undefined
@@ -78,7 +81,14 @@ export class SalvagedStore {
   readonly #isSealed: boolean
   readonly #handles: FileHandle[] = []
 
-  private constructor(directory: string, options: SalvageStoreOptions, catalogue: Backend | Error, isFormat1 = false) {
+  private constructor(
+    directory: string,
+    options: SalvageStoreOptions,
+    catalogue: Backend | Error,
+    isFormat1 = false,
+    lostRows = new Map<string, Bucket>(),
+  ) {
+    this.lostRows = lostRows
     this.#directory = directory
     this.#options = options
     this.#catalogue = catalogue instanceof Error ? undefined : catalogue
@@ -92,27 +102,30 @@ export class SalvagedStore {
 
   /** @throws KeyRefused, and Error for the format of a later release */
   static async open(directory: string, options: SalvageStoreOptions): Promise<SalvagedStore> {
-    let catalogue: Backend
+    const lostRows = new Map<string, Bucket>()
+    const onCorruption = ({ message }: Error, bucket: Bucket): 'skip' | undefined => {
+      // Without the applied index or the extent of a value file, the other rows would not match the revisions.
+      if (bucket === 'meta' || bucket === 'key') return undefined
+      lostRows.set(message, bucket)
+      return 'skip'
+    }
+    let catalogue: CheckedCatalogue | undefined
     try {
-      catalogue = await (options.openCatalogue?.(directory) ?? openLevelCopy(directory, { mayLoseLog: false }))
+      const stored = await (options.openCatalogue?.(directory) ?? openLevelCopy(directory, { mayLoseLog: false }))
+      catalogue = new CheckedCatalogue(stored, { directory, clock: options.clock, onCorruption })
+      await catalogue.open()
+      if (catalogue.format === 1) return new SalvagedStore(directory, options, await readFormat1(catalogue), true)
+      const hasValues = (await options.fs.list(directory)).some((name) => name.endsWith('.val'))
+      if (hasValues && stored.get('key', VERSION_KEY) === undefined)
+        throw new StoreFileCorrupt(directory, 'LevelDB has lost all its rows')
+      return new SalvagedStore(directory, options, catalogue, false, lostRows)
     } catch (error) {
+      await catalogue?.close()
       const isCorrupt =
         error instanceof StoreFileCorrupt || (error instanceof BackendNotOpened && /corrupt/i.test(error.message))
       if (!isCorrupt && errorCode(error) !== 'EIO') throw error
       return new SalvagedStore(directory, options, error as Error)
     }
-    try {
-      const { version } = await detectStoreFormat(catalogue, directory)
-      if (version === 1) return new SalvagedStore(directory, options, await readFormat1(catalogue), true)
-      const hasValues = (await options.fs.list(directory)).some((name) => name.endsWith('.val'))
-      if (!hasValues || catalogue.get('key', VERSION_KEY) !== undefined)
-        return new SalvagedStore(directory, options, catalogue)
-    } catch (error) {
-      await catalogue.close()
-      throw error
-    }
-    await catalogue.close()
-    return new SalvagedStore(directory, options, new StoreFileCorrupt(directory, 'LevelDB has lost all its rows'))
   }
 
   /**

@@ -75,22 +75,24 @@ async function copyStore(
 
 /** Opens an encrypted store on `catalogue`, which is empty or already encrypted. Closes `catalogue` on failure. */
 async function sealedOver(catalogue: Backend, directory: string, options: DiskStoreOptions): Promise<Backend> {
+  let store = catalogue
   try {
+    const { clock, hintOf, onCorruption } = options
     const sealer = sealerFor(directory, options.fs.sealer)
-    let value = catalogue.get('meta', SEALED_STORE_KEY)
+    const renewal = new KeyRenewal({ clock, directory, sealer })
+    // Open the store first, which checks the mark. A flipped bit in it could otherwise pass for a missing key.
+    store = await DiskStore.open(catalogue, directory, { ...options, hintOf: sealedHintOf, renewal })
+    let value = store.get('meta', SEALED_STORE_KEY)
     if (value === undefined) {
       value = sealer.seal(randomBytes(NAMES_KEY_BYTES), SEALED_STORE_KEY)
-      await catalogue.write([{ bucket: 'meta', key: SEALED_STORE_KEY, value }])
+      await store.write([{ bucket: 'meta', key: SEALED_STORE_KEY, value }])
     }
     const namesKey = sealer.open(value, SEALED_STORE_KEY, directory)
     if (namesKey === undefined) throw new StoreFileCorrupt(directory, 'the mark of encryption fails authentication')
-    const { clock, hintOf, onCorruption } = options
-    const renewal = new KeyRenewal({ clock, directory, sealer })
-    const store = await DiskStore.open(catalogue, directory, { ...options, hintOf: sealedHintOf, renewal })
     sealer.noteStore?.(directory, value)
     return new SealedRows(store, { clock, hintOf, onCorruption, directory, sealer, namesKey })
   } catch (error) {
-    await catalogue.close()
+    await store.close()
     throw error
   }
 }

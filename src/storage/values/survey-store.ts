@@ -3,9 +3,10 @@
 import { EMPTY_BYTES, equalBytes } from '../../base/index.js'
 import type { Backend, FileSystem } from '../../env/index.js'
 import { SEALED_STORE_KEY } from '../encrypted-directory.js'
+import { CheckedCatalogue, FORMAT_VERSION } from './checked-catalogue.js'
 import type { DiskStoreOptions } from './disk-store.js'
 import { HEAD_BYTES, type Row, bufferOf, recordOrEntryEnd } from './file-format.js'
-import { detectStoreFormat, surveyFormat1 } from './format-1.js'
+import { surveyFormat1 } from './format-1.js'
 import { openCatalogue } from './open-store.js'
 import { SealedRows } from './sealed-rows.js'
 
@@ -17,7 +18,7 @@ export interface StoreRowTotals {
 }
 
 export interface StoreSurvey {
-  /** The store has format 1, or an interrupted upgrade has left rows of it. */
+  readonly format: number
   readonly needsUpgrade: boolean
   readonly isSealed: boolean
   /** Reads a row of the bucket `meta`. An encrypted store shows none without its keys. */
@@ -43,17 +44,19 @@ export const storeBytesOf = ({ rows, valueBytes, hintBytes }: StoreRowTotals, is
  */
 export async function surveyStore(directory: string, options: DiskStoreOptions): Promise<StoreSurvey> {
   const { fs, hintOf, onProgress = () => undefined } = options
-  const catalogue = await openCatalogue(directory, options)
+  const catalogue = new CheckedCatalogue(await openCatalogue(directory, options), { directory, clock: options.clock })
   try {
+    await catalogue.open()
     const isSealed = catalogue.get('meta', SEALED_STORE_KEY) !== undefined
-    const { version, hasOldRows } = await detectStoreFormat(catalogue, directory)
+    const { format } = catalogue
     const found = (rows: readonly Row[], rowTotals: StoreRowTotals): StoreSurvey => ({
-      needsUpgrade: hasOldRows,
+      format,
+      needsUpgrade: format < FORMAT_VERSION,
       isSealed,
       meta: (key) => rows.find((row) => equalBytes(row.key, key))?.value,
       rowTotals,
     })
-    if (version === 1) {
+    if (format === 1) {
       const { meta, rowTotals } = await surveyFormat1(catalogue, hintOf, onProgress)
       return found(meta, rowTotals)
     }

@@ -10,8 +10,8 @@
 // In its own bucket `key` the catalogue has, after all revisions of format 1:
 //
 //   0xfe, u48 number   the row of a value file
-//   26 times 0xff      the format's version, one byte. Releases of format 1 take it for a malformed row and refuse to
-//                      start; without it they would see a store without an applied index, and remove it.
+//   26 times 0xff      the format row (checked-catalogue.ts). Releases of format 1 take it for a malformed row and
+//                      refuse to start; without it they would see a store without an applied index, and remove it.
 
 import { EMPTY_BYTES, type Key, SerialQueue, concatBytes, keyOf } from '../../base/index.js'
 import { type Backend, type BackendRow, type Bucket, type NeededFile } from '../../env/index.js'
@@ -20,7 +20,6 @@ import { Locators } from './locators.js'
 import { fileNumberOf, ValueFile, type ValueFileParts } from './value-file.js'
 import { THRESHOLDS } from '../thresholds.js'
 
-export const FORMAT_VERSION = 2
 export const VERSION_KEY = new Uint8Array(26).fill(0xff)
 export const FILE_ROW_PREFIX = Uint8Array.of(0xfe)
 
@@ -57,7 +56,6 @@ export class ValueLog {
   readonly #unlinked = new WeakSet<ValueFile>()
   #lastNumber = 0
   #isTidy = false
-  #hasVersion = false
   /** Files whose catalogue rows the next commit must update. */
   readonly #changed = new Set<ValueFile>()
   readonly #queue = new SerialQueue()
@@ -238,8 +236,6 @@ export class ValueLog {
       else puts.push({ key, value, valueCrc })
       this.writtenBytes += value?.length ?? 0
     }
-    if (!this.#hasVersion) others.push({ bucket: 'key', key: VERSION_KEY, value: Uint8Array.of(FORMAT_VERSION) })
-    this.#hasVersion = true
     await this.#commit(await this.#append(puts), deleted, others)
   }
 

@@ -139,7 +139,7 @@ for (const sample of SAMPLES) {
         (await client.call<RangeResponse>('KV/Range', { key: Buffer.from('k'), count_only: true })).header.revision,
       )
 
-    t.equal(server.log.includes('upgraded the store'), dataVersion === 1, 'the start upgrades format 1, not verify')
+    t.equal(server.log.includes('upgraded the store'), dataVersion < 3, 'the start upgrades the format, not verify')
     if (stored.authStore !== undefined) {
       await t.rejects(anonymous.call('KV/Range', { key: Buffer.from('k') }), /user name is empty/)
       const { users } = await client.call<{ users: string[] }>('Auth/UserList')

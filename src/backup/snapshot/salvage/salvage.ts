@@ -8,6 +8,7 @@
 // Memory holds the key index and the end of the log, as in a member, and one value file.
 
 import { type AppliedPoint, readAppliedPoint } from '../../../core/apply/index.js'
+import { ENABLED_KEY, ROOT } from '../../../core/auth/index.js'
 import { type Index, type Key, NO_INDEX, NO_TERM, keyOf } from '../../../base/index.js'
 import { Keyring, type SecretKey, sealedFileSystem } from '../../../storage/encryption/index.js'
 import {
@@ -193,6 +194,7 @@ async function readStore({ fs, dataDir, walDir }: SalvageOptions, store: Salvage
     ? [`records are lost together with their index, so their keys are unknown: ${ANY_KEY}`]
     : []
   await rows.takeOthers(receivedPointOf(others) === undefined ? others : asCompletedStore(others))
+  doubts.push(...(await doubtsOfLostRows(store, rows)))
   const point = pointOf(others)
   const { log, corruption } = await salvageLog(fs, walDir, snapDirIn(memberDirIn(dataDir)), point.index)
   const isContinued = log !== undefined && continues(log, point)
@@ -201,6 +203,19 @@ async function readStore({ fs, dataDir, walDir }: SalvageOptions, store: Salvage
     doubts.push(`${cause}: the last writes may be missing, and their keys are unknown`)
   }
   return { rows, log: isContinued ? log : undefined, corruptions, doubts }
+}
+
+/** Describes the rows that were left out of `rows`. Turns authentication off if nobody could administer it any more. */
+async function doubtsOfLostRows({ lostRows }: SalvagedStore, rows: SalvagedRows): Promise<string[]> {
+  const doubts = [...lostRows].map(([message, bucket]) => {
+    const effect = bucket === 'lease' ? 'the keys of that lease do not expire' : 'check users, roles and `auth status`'
+    return `${message}: a corrupt row is left out; ${effect}, and the last writes may be missing`
+  })
+  if ([...lostRows.values()].includes('authUsers') && rows.get('authUsers', Buffer.from(ROOT)) === undefined) {
+    await rows.write([{ bucket: 'auth', key: ENABLED_KEY, value: undefined }])
+    doubts.push('there is no user root, so authentication is off')
+  }
+  return doubts
 }
 
 const pointOf = (store: Backend): AppliedPoint =>
