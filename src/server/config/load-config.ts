@@ -107,7 +107,7 @@ class Loading {
   applyFile(path: string, bytes: Uint8Array): ExitOutcome | undefined {
     const ended = applyConfigFile(bytes, this.#settings, this.#lines)
     if (typeof ended === 'object') return ended
-    if (ended !== undefined) return this.refuse(ended)
+    if (ended !== undefined) return this.refuse(ended, { path })
     const text =
       'loaded server configuration, other configuration command line flags and environment variables will be ignored if provided'
     return this.#check(false, false, [line('info', text, { path })])
@@ -142,9 +142,9 @@ class Loading {
   }
 
   /** Returns the outcome for invalid flags: log `error`, and exit with code 1. */
-  refuse(error: string): ExitOutcome {
+  refuse(error: string, file: { readonly path?: string } = {}): ExitOutcome {
     this.#logRunning()
-    this.#lines.push(line('warn', 'failed to verify flags', { error }))
+    this.#lines.push(line('warn', 'failed to verify flags', { ...file, error }))
     if (error === UNSET_ADVERTISE) this.#lines.push(line('warn', 'advertise client URLs are not set', { error }))
     return exit(1, { earlyLines: this.#early, logging: this.#logging, lines: this.#lines })
   }

@@ -95,7 +95,7 @@ const TEXT_KINDS: Readonly<Record<string, Kind>> = {
     clean: 'name: e1\ndata-dir: /d\n',
     read: () => {
       const outcome = loadConfig(['--config-file', PATH], {}, readOperatorFileSync)
-      return outcome.kind === 'run' ? outcome.config : fail(outcome.lines.at(-1)!.fields['error'])
+      return outcome.kind === 'run' ? outcome.config : fail(Object.values(outcome.lines.at(-1)!.fields).join(' '))
     },
   },
 }
@@ -182,6 +182,13 @@ t.test('a CA that PowerShell has appended in UTF-16 is named', { skip }, async (
   const { result, said } = await outcomeOf(PEM_KINDS['CAs']!, bytes)
   t.same(result, [first])
   t.match(said, containing(`skipped a PEM block ${PATH} line ${first.split('\n').length}: it has zero bytes`))
+})
+
+t.test('a refusal names the file that cannot be decoded', async (t) => {
+  for (const name of ['password', 'encryption keys', 'configuration'])
+    t.match((await outcomeOf(TEXT_KINDS[name]!, withLatin1Comment(''))).said, containing(PATH), name)
+  const flags = [`--quorate-limits-file=${PATH}`]
+  await t.rejects(new Workbench(t).start('quorate', { flags }), /"path":"[^"]*saved".*not valid UTF-8 in line 1/)
 })
 
 t.test('a password that nobody can have meant is named', async (t) => {
