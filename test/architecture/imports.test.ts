@@ -107,6 +107,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
 /** Entry points beside `index.ts`: code that a plain start does not load, and types that ship alone. */
 const OTHER_ENTRY_POINTS: ReadonlySet<string> = new Set([
   // The status page loads nothing else of base/, which needs Node.js.
+  'base/json-fields.js',
   'base/wordings.js',
   'proto/json/index.js',
   'client/api.js',

@@ -1,25 +1,23 @@
 // Parses a member's /quorate/journal, for `quorate status` and the status page.
 
+import { type JsonFields, recordOf } from '../../base/json-fields.js'
 import { parseProblemsAndBackup } from './summary.js'
 import { parseWitness } from './witness.js'
 
-type Fields = Readonly<Record<string, unknown>>
-
-const recordOf = (value: unknown): Fields => (typeof value === 'object' && value !== null ? (value as Fields) : {})
-const listOf = (value: unknown): Fields[] => (Array.isArray(value) ? value.map(recordOf) : [])
+const listOf = (value: unknown): JsonFields[] => (Array.isArray(value) ? value.map(recordOf) : [])
 
 /** Keeps only well-formed fields, since the response may come from another release. `clean` sanitizes each text. */
 export function parseJournal(value: unknown, clean: (text: string) => string = String) {
   const stringIn = (value: unknown): string => (typeof value === 'string' ? clean(value) : '')
   const stringsIn = (value: unknown): string[] => (Array.isArray(value) ? value.map(stringIn) : [])
-  const memberOf = ({ id, name, peerUrls, clientUrls, isLearner }: Fields) => ({
+  const memberOf = ({ id, name, peerUrls, clientUrls, isLearner }: JsonFields) => ({
     id: stringIn(id),
     name: stringIn(name),
     peerUrls: stringsIn(peerUrls),
     clientUrls: stringsIn(clientUrls),
     isLearner: isLearner === true,
   })
-  const linkOf = (link: Fields) => {
+  const linkOf = (link: JsonFields) => {
     const { id, name, urls, isEtcd, works, dialError, tunnelError, detour, dialsUs } = link
     return {
       id: stringIn(id),

@@ -1,5 +1,6 @@
 // Combines the members' reports on their problems and on the backup, for `quorate status` and the status page.
 
+import { type JsonFields, recordOf } from '../../base/json-fields.js'
 import { isDismissed } from './archiver-report.js'
 import type { MemberProblem } from './problems.js'
 import { durationText } from './words.js'
@@ -38,13 +39,13 @@ export function parseProblemsAndBackup(page: unknown, clean: (text: string) => s
   const textOf = (value: unknown): string => (typeof value === 'string' ? clean(value) : '')
   const { problems, backup } = recordOf(page)
   const { archives, snapshotAgeSeconds } = recordOf(backup)
-  const problemOf = ({ name, title, text, manual }: Fields): MemberProblem => ({
+  const problemOf = ({ name, title, text, manual }: JsonFields): MemberProblem => ({
     name: textOf(name),
     title: textOf(title),
     text: textOf(text),
     manual: textOf(manual),
   })
-  const archiveOf = ({ id, reportAgeSeconds, lagSeconds, reasons }: Fields): ArchiveState[] => {
+  const archiveOf = ({ id, reportAgeSeconds, lagSeconds, reasons }: JsonFields): ArchiveState[] => {
     if (typeof reportAgeSeconds !== 'number' || !Array.isArray(reasons)) return []
     const lag = typeof lagSeconds === 'number' && { lagSeconds }
     return [{ id: textOf(id), reportAgeSeconds, ...lag, reasons: reasons.map(textOf) }]
@@ -105,9 +106,6 @@ function bestInformed(members: readonly ProblemsAndBackup[]): ProblemsAndBackup 
 }
 
 const agoText = (seconds: number): string => `${durationText(seconds * 1000)} ago`
-
-type Fields = Readonly<Record<string, unknown>>
-const recordOf = (value: unknown): Fields => Object(value) as Fields
 
 const groupsOf = <T>(items: readonly T[], field: keyof T): T[][] =>
   [...new Set(items.map((item) => item[field]))].map((key) => items.filter((item) => item[field] === key))

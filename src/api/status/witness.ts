@@ -1,5 +1,7 @@
 // Combines the members' reports on the witness, for `quorate status` and the status page.
 
+import { recordOf } from '../../base/json-fields.js'
+
 /** One member's view, from its /quorate/journal. */
 export interface WitnessReport {
   /** `protected`, `alone`, `unprotected` or `resting`. A later release may have more. */
@@ -16,7 +18,7 @@ interface Voter {
 
 /** Extracts the field `witness` from a /quorate/journal response. `clean` sanitizes each text for display. */
 export function parseWitness(page: unknown, clean: (text: string) => string = String): { witness?: WitnessReport } {
-  const { state, text } = Object((Object(page) as { witness?: unknown }).witness) as Record<string, unknown>
+  const { state, text } = recordOf(recordOf(page)['witness'])
   return typeof state === 'string' && typeof text === 'string'
     ? { witness: { state: clean(state), text: clean(text) } }
     : {}

@@ -20,7 +20,9 @@
 //           one bit for each record (bit i&7 of byte i>>3), set when it is deleted or replaced; missing bytes are zero
 
 import { crc32c } from '@node-rs/crc32'
-import { combineCrc } from '../../base/index.js'
+import { bufferOf, combineCrc } from '../../base/index.js'
+
+export { bufferOf }
 
 /** Bytes before the key, in a record and in an entry. */
 export const HEAD_BYTES = 10
@@ -46,9 +48,6 @@ export interface FileExtent {
 }
 
 export const NO_EXTENT: FileExtent = { valueBytes: 0, indexBytes: 0, indexCrc: 0 }
-
-export const bufferOf = (bytes: Uint8Array): Buffer =>
-  Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
 
 /**
  * Returns the checksum seed for a position, so that a record that the disk wrote to the wrong place fails its check.
