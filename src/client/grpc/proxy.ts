@@ -3,7 +3,7 @@
 
 import { request } from 'node:http'
 import type { Socket } from 'node:net'
-import { type ClientEndpoint, errorCode, ipBytes } from '../../base/index.js'
+import { type ClientEndpoint, errorCode, isIp, networkContains, parseNetwork } from '../../base/index.js'
 import type { ConnectFailure } from '../link/causes.js'
 
 /** Returns the proxy for the server at `url`; undefined if it is dialed directly. */
@@ -14,9 +14,8 @@ export const proxyFor = (url: string, env: NodeJS.ProcessEnv = process.env): URL
   const proxy = parseProxy(settingOf(env, isSecure ? 'HTTPS_PROXY' : 'HTTP_PROXY'))
   if (proxy === undefined) return undefined
   const host = hostname.replace(/^\[|\]$/g, '')
-  const address = ipBits(host)
-  const server = { host, address, port: port === '' ? (isSecure ? '443' : '80') : port }
-  if (host === 'localhost' || LOOPBACK.some((range) => isWithin(range, address))) return undefined
+  const server = { host, port: port === '' ? (isSecure ? '443' : '80') : port }
+  if (host === 'localhost' || LOOPBACK.some((range) => isWithin(range, host))) return undefined
   return settingOf(env, 'NO_PROXY').split(',').some(excludes(server)) ? undefined : proxy
 }
 
@@ -69,8 +68,6 @@ export const openTunnel = (socket: Socket, { host, username, password }: URL, ta
 
 interface ProxiedServer {
   readonly host: string
-  /** The host as a 128-bit IP address; undefined if it is a name. */
-  readonly address: bigint | undefined
   readonly port: string
 }
 
@@ -86,16 +83,15 @@ const parseProxy = (text: string): URL | undefined => {
  * subdomains), or `.example.com` (only the subdomains).
  */
 const excludes =
-  ({ host, address, port }: ProxiedServer) =>
+  ({ host, port }: ProxiedServer) =>
   (text: string): boolean => {
     const entry = text.trim().toLowerCase()
     if (entry === '*') return true
-    if (entry.includes('/')) return isWithin(entry, address)
+    if (entry.includes('/')) return isWithin(entry, host)
     const [, inBrackets, plain = entry, entryPort = ''] = /^(?:\[(.*)\]|([^:]*)):(\d*)$/.exec(entry) ?? []
     const name = inBrackets ?? plain
     if (name === '' || (entryPort !== '' && entryPort !== port)) return false
-    const entryAddress = ipBits(name)
-    if (entryAddress !== undefined) return entryAddress === address
+    if (isIp(name)) return isWithin(name, host)
     const domain = asciiOf(name.replace(/^\*(?=\.)/, ''))
     return domain.startsWith('.') ? host.endsWith(domain) : host === domain || host.endsWith(`.${domain}`)
   }
@@ -107,23 +103,8 @@ const asciiOf = (domain: string): string => {
 }
 
 const LOOPBACK = ['127.0.0.0/8', '::1/128']
-const BITS = 128
-const IPV4_BITS = 32
-/** IPv4 addresses are mapped to `::ffff:0:0/96`. */
-const IPV4_PREFIX = 0xffffn
 
-/** Returns the 128 bits of an IP address of either version; undefined for a name. */
-const ipBits = (text: string): bigint | undefined => {
-  const bytes = ipBytes(text)
-  return bytes?.reduce((bits, byte) => (bits << 8n) | BigInt(byte), bytes.length === 4 ? IPV4_PREFIX : 0n)
-}
-
-const isIpv4 = (address: bigint): boolean => address >> BigInt(IPV4_BITS) === IPV4_PREFIX
-
-const isWithin = (range: string, address: bigint | undefined): boolean => {
-  const [, text = '', length = ''] = /^(.*)\/(\d{1,3})$/.exec(range) ?? []
-  const first = ipBits(text)
-  if (first === undefined || address === undefined || isIpv4(first) !== isIpv4(address)) return false
-  const rest = (isIpv4(first) ? IPV4_BITS : BITS) - Number(length)
-  return rest >= 0 && first >> BigInt(rest) === address >> BigInt(rest)
+const isWithin = (range: string, host: string): boolean => {
+  const network = parseNetwork(range)
+  return network.ok && networkContains(network.value, host)
 }

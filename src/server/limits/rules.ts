@@ -7,16 +7,17 @@
 import {
   type Key,
   type ParseResult,
-  parseFailure,
+  type IpNetwork,
   decodeTextFile,
   keyOf,
   nearestName,
+  parseFailure,
+  parseNetwork,
   parseSuccess,
   quote,
 } from '../../base/index.js'
 import { CLIENT_TEXT_MAX, type ClientName } from '../../telemetry/activity/index.js'
 import { parseSize, parseYaml } from '../config/index.js'
-import { type IpNetwork, parseNetwork } from './network.js'
 
 /** Maximum number of rules for clients, because every call is compared with each of them. */
 export const CLIENT_RULES_MAX = 64
