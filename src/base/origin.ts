@@ -1,8 +1,9 @@
-// The origin of a member's data: the state from which its log began (docs/internals/membership.md#origins).
+// The origin of a member's data: the state from which its log began, and the name of the history that followed
+// (docs/internals/membership.md#origins). Members whose origins or names differ must never exchange entries.
 //
-// The origin is a field of the WAL's metadata. etcd and earlier releases ignore that field, but copy it into each new
-// segment. A process never changes its origin, so checking it once, when a peer link opens, is enough. Peer queries for
-// hashes check it too, so that a different origin is never mistaken for corruption.
+// The state is a field of the WAL's metadata. etcd ignores that field, but copies it into each new segment. The name
+// tells two bootstraps from the same state apart. Each member creates its log by itself, so the name has to come
+// through the log (member/cluster/history.ts).
 
 /**
  * The state from which a cluster began: empty, or a restored snapshot, named by its revision and digest. It is
@@ -18,17 +19,57 @@ export const parseOrigin = (text: unknown): Origin =>
 export const originsDiffer = (a: Origin = 'unknown', b: Origin = 'unknown'): boolean =>
   a !== b && a !== 'unknown' && b !== 'unknown'
 
-/** Describes an origin for a message, as in "the member *began empty*". */
-export function originText(origin: Origin = 'unknown'): string {
-  if (origin === 'unknown') return 'has no recorded origin'
-  if (origin === 'empty') return 'began empty'
+/**
+ * Name of a history: the Unix time of its bootstrap in seconds, and 16 hex digits. The time is 0 if etcd or a release
+ * before 0.12.0 began it.
+ */
+export type HistoryName = `${number}-${string}`
+
+/** Reads a name from a disk, an entry or a peer; undefined for any other text. */
+export const parseHistoryName = (text: unknown): HistoryName | undefined =>
+  typeof text === 'string' && /^(?:0|[1-9]\d{0,10})-[\da-f]{16}$/.test(text) ? (text as HistoryName) : undefined
+
+/** Tells whether the name has a time. The members of such a history have had its name since their first entries. */
+export const isDated = (name: HistoryName | undefined): boolean => name !== undefined && !name.startsWith('0-')
+
+/** Name of every history without a time whose members no longer have the entry that names it. */
+export const EARLIER_HISTORY: HistoryName = '0-0000000000000000'
+
+/** A missing name matches every other, and `EARLIER_HISTORY` every one without a time. */
+export function namesDiffer(a: HistoryName | undefined, b: HistoryName | undefined): boolean {
+  if (a === b || a === undefined || b === undefined) return false
+  return isDated(a) || isDated(b) || (a !== EARLIER_HISTORY && b !== EARLIER_HISTORY)
+}
+
+/**
+ * Statement of a member about its history: the name, or else the commit index of its log. That index is 0 until the
+ * member has served.
+ */
+export type HistoryClaim = HistoryName | `unnamed-${number}`
+
+/** Returns the index of a claim without a name; undefined for any other text. */
+export const parseUnnamedIndex = (text: unknown): number | undefined =>
+  typeof text === 'string' && /^unnamed-\d{1,15}$/.test(text) ? Number(text.slice('unnamed-'.length)) : undefined
+
+/** Describes an origin, and the claim of a member, for a message, as in "the member *began empty*". */
+export function originText(origin: Origin = 'unknown', claim?: string): string {
   const [, revision, digest] = origin.split('-')
-  return `was restored at revision ${revision} (digest ${digest})`
+  const state = origin === 'empty' ? 'began empty' : `was restored at revision ${revision} (digest ${digest})`
+  const name = parseHistoryName(claim)
+  const [seconds, id] = name?.split('-') ?? []
+  if (isDated(name)) {
+    const time = new Date(Number(seconds) * 1000).toISOString().replace('.000', '')
+    return `${origin === 'unknown' ? 'began' : state} on ${time} (history ${id})`
+  }
+  if (name === undefined && !parseUnnamedIndex(claim)) return origin === 'unknown' ? 'has no recorded origin' : state
+  const history = name === undefined || name === EARLIER_HISTORY ? '' : ` (history ${id})`
+  return `${origin === 'unknown' ? 'began' : state} under etcd or an earlier release${history}`
 }
 
 export const ORIGIN_RUNBOOK = 'docs/operating/backup.md#if-a-step-went-wrong'
 
 export const ORIGIN_REMEDY =
-  'stop each member that has the wrong data, and move its data directory and the files in any --wal-dir away; then start ' +
-  'it with --initial-cluster-state=join and the others in --initial-cluster if they have a quorum, or else restore it ' +
-  `from the same snapshot as they were (${ORIGIN_RUNBOOK})`
+  'stop each member that has the wrong data. If it has the right data elsewhere, as on a disk that is not mounted, start it ' +
+  'on that. Otherwise move its data directory and the files in any --wal-dir away; then start it with ' +
+  '--initial-cluster-state=join and the others in --initial-cluster if they have a quorum, or else restore it from the ' +
+  `same snapshot as they were (${ORIGIN_RUNBOOK})`

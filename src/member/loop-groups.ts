@@ -11,6 +11,7 @@ import type { LogSnapshot } from '../env/index.js'
 import type { etcdserverpb } from '../proto/index.js'
 import { Admission } from './admission.js'
 import { Cluster } from './cluster/cluster.js'
+import { History } from './cluster/history.js'
 import { Applier, type ApplierListener } from './consensus/applier.js'
 import { CatchUp } from './consensus/catch-up.js'
 import { CatchUpReport } from './consensus/catch-up-report.js'
@@ -434,6 +435,14 @@ export function buildCluster(
     metrics: parts.metrics,
     recovered: openedLog.recovered,
     versionMark: parts.versionMark,
+    history: new History({
+      recovered: openedLog.recovered,
+      applied: parts.applied.index,
+      storage: parts.historyStorage,
+      random: parts.random,
+      clock,
+      logger,
+    }),
     clusterFacts: parts.clusterFacts,
     eventHistory,
     placement,

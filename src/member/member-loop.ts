@@ -112,6 +112,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   }
 
   onCommitted(entries: readonly raftpb.Entry[]): void {
+    this.cluster.history.onCommitted(entries)
     this.apply.applier.enqueue(entries)
   }
 
@@ -219,7 +220,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   // --- events of the applier
 
   waitForStore(): Promise<void> | undefined {
-    return this.write.committer.relief()
+    return this.cluster.history.saving ?? this.write.committer.relief()
   }
 
   onBatch(entries: readonly raftpb.Entry[]): void {

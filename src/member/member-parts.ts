@@ -28,6 +28,7 @@ import type { OpenedMemberLog } from './state/bootstrap.js'
 import type { LocalClusterRecords } from './cluster/local-cluster-records.js'
 import type { CorruptionOptions } from './cluster/corruption-checks.js'
 import type { HeldVersionStorage } from './cluster/held-version.js'
+import type { HistoryStorage } from './cluster/history.js'
 import type { SlowBarrierTimes } from './inflight/read-barrier.js'
 import type { MeasuredDiskSpace } from './space-guard.js'
 import type { LoadedState } from './state/load-state.js'
@@ -147,6 +148,8 @@ export interface MemberParts extends LoadedState {
   readonly onDiffers: () => Promise<boolean>
   /** Saves the version at which the cluster is held so that etcd can return. If absent, a restart forgets it. */
   readonly versionMark?: HeldVersionStorage | undefined
+  /** Keeps the name of the history. If absent, a restart finds it only in a log that has lost no entry. */
+  readonly historyStorage?: HistoryStorage | undefined
   /** Reports the storage version for clients. Default: the cluster version. */
   readonly keptDatabase?: { readonly storageVersion: string | undefined } | undefined
   /** Checks cluster tokens and records removals. */

@@ -10,6 +10,7 @@ export function publishRequest(
   id: MemberId,
   name: string,
   clientUrls: readonly string[],
+  history = '',
 ): etcdserverpb.InternalRaftRequest {
   const attributes = new membershippb.Attributes()
   attributes.name = name
@@ -18,6 +19,7 @@ export function publishRequest(
   request.clusterMemberAttrSet = new membershippb.ClusterMemberAttrSetRequest()
   request.clusterMemberAttrSet.memberId = id
   request.clusterMemberAttrSet.memberAttributes = attributes
+  request.clusterMemberAttrSet.history = history
   return request
 }
 

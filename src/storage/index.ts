@@ -45,6 +45,7 @@ export {
   type StoreOriginMark,
   isMarkOf,
   describePathOrigin,
+  readHistories,
   readMarks,
   storeMismatch,
   writeMark,

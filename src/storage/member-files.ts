@@ -11,7 +11,7 @@ import { isBrokenSegment, isLogTemporary, isSegment } from './format/segment-nam
 import { COPY_DIRECTORY, isLevelFile } from './leveldb/index.js'
 import { TICKET_FILE, isReceivedDatabase, isSnapDirectoryFile, receivedDatabaseName } from './snap/snap-directory.js'
 import { fileNumberOf } from './values/value-file.js'
-import { parseMark } from './store-mark.js'
+import { isMarkFile } from './store-mark.js'
 
 export const memberDirIn = (dataDir: string): string => `${dataDir}/member`
 /** Returns the default directory of the WAL, used when `--wal-dir` is not set. */
@@ -36,8 +36,8 @@ export const UNFINISHED_RESTORE = 'member.part'
 /** Empty marker file in `member/`. It exists while the old WAL and snapshots are being moved to `damagedDataDirs`. */
 export const SETTING_ASIDE_FILE = 'setting-aside'
 /**
- * Empty file in `member/` that blocks starts, because the member began empty while its cluster was restored
- * (server/bootstrap/other-origin.ts).
+ * Empty file in `member/` that blocks starts, because the member's cluster began empty in the place of another
+ * (server/bootstrap/stay-down.ts).
  */
 export const OTHER_ORIGIN_FILE = 'other-origin'
 export const BOOTSTRAP_FILE = 'place.json'
@@ -148,7 +148,7 @@ const NAMES: Record<DirectoryKind, readonly Row[]> = {
     { name: COPY_DIRECTORY, holds: 'store' },
     { name: some(isLevelFile, /\.broken$/), use: 'kept', plain: 'never' },
     {
-      name: (name) => isLevelFile(name) || fileNumberOf(name) !== undefined || parseMark(name) !== undefined,
+      name: (name) => isLevelFile(name) || fileNumberOf(name) !== undefined || isMarkFile(name),
       plain: 'never',
     },
   ],

@@ -6,8 +6,20 @@
 // The two origins differ after a restore by etcd's tools, which record none in the log. The mark is removed together
 // with its store, so even a release that does not know it leaves no stale one. The data is in the name, because a name
 // cannot be half written and needs no block on a full disk. A row in `meta` would enter hashes and snapshots.
+//
+// A second empty file, `history.NAME`, has the name of the store's history once the member knows it.
 
-import { ORIGIN_RUNBOOK, type Origin, clusterId, hexId, memberId, originText, parseOrigin } from '../base/index.js'
+import {
+  type HistoryName,
+  ORIGIN_RUNBOOK,
+  type Origin,
+  clusterId,
+  hexId,
+  memberId,
+  originText,
+  parseHistoryName,
+  parseOrigin,
+} from '../base/index.js'
 import type { FileSystem } from '../env/index.js'
 import type { Metadata } from './format/messages.js'
 
@@ -32,12 +44,29 @@ export function parseMark(name: string): StoreOriginMark | undefined {
 export const readMarks = async (fs: Pick<FileSystem, 'list'>, directory: string): Promise<StoreOriginMark[]> =>
   (await fs.list(directory)).flatMap((name) => parseMark(name) ?? [])
 
-/** Replaces the marks of a store. Durable when it resolves. */
-export async function writeMark(fs: FileSystem, directory: string, mark: StoreOriginMark): Promise<void> {
-  const name = markName(mark)
-  const present = (await readMarks(fs, directory)).map(markName)
-  if (!present.includes(name)) await (await fs.open(`${directory}/${name}`, 'create')).close()
-  for (const old of present) if (old !== name) await fs.remove(`${directory}/${old}`)
+const HISTORY = 'history.'
+
+const historyIn = (name: string): HistoryName | undefined =>
+  name.startsWith(HISTORY) ? parseHistoryName(name.slice(HISTORY.length)) : undefined
+
+/** Reads the names of a store's history. There are several if another store's files were copied over it. */
+export const readHistories = async (fs: Pick<FileSystem, 'list'>, directory: string): Promise<HistoryName[]> =>
+  (await fs.list(directory)).flatMap((name) => historyIn(name) ?? [])
+
+export const isMarkFile = (name: string): boolean => (parseMark(name) ?? historyIn(name)) !== undefined
+
+/** Replaces the marks of a store, and the name of its history. Durable when it resolves. */
+export async function writeMark(
+  fs: FileSystem,
+  directory: string,
+  mark: StoreOriginMark,
+  history?: HistoryName,
+): Promise<void> {
+  const wanted = [markName(mark), ...(history === undefined ? [] : [HISTORY + history])]
+  const present = (await fs.list(directory)).filter(isMarkFile)
+  for (const name of wanted)
+    if (!present.includes(name)) await (await fs.open(`${directory}/${name}`, 'create')).close()
+  for (const name of present) if (!wanted.includes(name)) await fs.remove(`${directory}/${name}`)
   await fs.syncDirectory(directory)
 }
 
@@ -60,8 +89,13 @@ export class OriginMismatch extends Error {
   }
 }
 
-export const describePathOrigin = (path: string, origin: Origin | undefined, ids?: Metadata): string =>
-  `${path}${ids === undefined ? '' : ` (member ${hexId(ids.memberId)} of cluster ${hexId(ids.clusterId)})`} ${originText(origin)}`
+export const describePathOrigin = (
+  path: string,
+  origin: Origin | undefined,
+  ids?: Metadata,
+  history?: HistoryName,
+): string =>
+  `${path}${ids === undefined ? '' : ` (member ${hexId(ids.memberId)} of cluster ${hexId(ids.clusterId)})`} ${originText(origin, history)}`
 
 /** Returns the error for a store that was written with another log than the one in `walDir`. */
 export async function storeMismatch(

@@ -9,7 +9,8 @@ import type { Machine } from './server/machine.js'
 import { restoreMember, saveSnapshot } from './server/slips.js'
 import { type Script, type Stage, type Three, playAll } from './server/stage.js'
 
-const REFUSAL = /different origins: this member began empty and alone.*state=join.*existing.*delete (\S+)/
+const REFUSAL =
+  /different origins: this cluster began empty in the place of another.*state=join.*existing.*delete (\S+)/
 
 async function add(stage: Stage, members: Machine[]): Promise<void> {
   const machine = stage.newMachine()

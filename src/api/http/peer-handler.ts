@@ -31,6 +31,8 @@ export interface PeerHttpDeps {
   }
   /** State from which the cluster began: empty, or restored. Sent to members that join or replace themselves. */
   readonly origin?: Origin
+  /** Returns the name of the history, which is sent with the origin. */
+  readonly history?: () => string | undefined
   /** Returns the members in any order. */
   readonly members: () => readonly MemberRecord[]
   /** Reports, as a linearizable read, whether a downgrade is in progress. */
@@ -55,7 +57,8 @@ export const createPeerHandler = (deps: PeerHttpDeps): HttpHandler => {
   const { member } = deps
   const clusterHeader: Headers = { 'X-Etcd-Cluster-ID': hexId(member.clusterId) }
   const listHeaders: Headers = { ...clusterHeader, 'X-Quorate-Origin': deps.origin ?? 'unknown' }
-  const members: HttpHandler = (_request, response) => sendJson(response, membersJson(deps.members()), listHeaders)
+  const members: HttpHandler = (_request, response) =>
+    sendJson(response, membersJson(deps.members()), { ...listHeaders, 'X-Quorate-History': deps.history?.() ?? '' })
   const downgrade: HttpHandler = (_request, response) => {
     withTimeout(deps.isDowngrading(), deps.requestTimeoutMs, 'context deadline exceeded')
       .then(

@@ -9,7 +9,7 @@ import type { LogEntry, RecoveredLog } from '../../env/index.js'
 import { logEndOf } from '../state/log-end.js'
 
 /** Term of the entries that initial members write themselves. Leaders have later ones. */
-const BOOTSTRAP_TERM = 1
+export const BOOTSTRAP_TERM = 1
 
 export class BlankLogTracker {
   /** Resolves at the first durable write from the cluster into a blank log. */

@@ -36,6 +36,7 @@ import { Downgrades } from './downgrades.js'
 import { EtcdMembers, type EtcdMembersOptions } from './etcd-members.js'
 import { BlankLogTracker } from './blank-log-tracker.js'
 import { HeldVersion, type HeldVersionStorage } from './held-version.js'
+import type { History } from './history.js'
 import { JoinRequestHandler } from './joins.js'
 import { LeaderCalls } from './leader-calls.js'
 import { LeaderTransfer } from './leader-transfer.js'
@@ -86,6 +87,7 @@ export interface ClusterParts {
   readonly causes: TimeoutCauses
   readonly committer: BackendCommitter
   readonly versionMark?: HeldVersionStorage | undefined
+  readonly history: History
   readonly clusterFacts: LocalClusterRecords
   /** Called when the member cannot continue. */
   readonly onFatal: (error: Error) => void
@@ -109,6 +111,7 @@ export class Cluster implements MemberClusterApi {
   readonly downgrades: Downgrades
   readonly publisher: AttributePublisher
   readonly blankLogTracker: BlankLogTracker
+  readonly history: History
   readonly servedVoters: PublishedVoters
   readonly etcdMembers: EtcdMembers
   readonly #held: HeldVersion
@@ -262,9 +265,11 @@ export class Cluster implements MemberClusterApi {
       corruption: settings.corruption,
     })
     this.blankLogTracker = new BlankLogTracker(parts.recovered, parts.store.revision)
+    this.history = parts.history
     this.servedVoters = new PublishedVoters(membership, driver.node, parts.recovered.entries)
     this.publisher = new AttributePublisher({
       blankLogTracker: this.blankLogTracker,
+      history: this.history,
       self,
       clusterId,
       name,
@@ -368,10 +373,16 @@ export class Cluster implements MemberClusterApi {
     this.#config.answer()
   }
 
+  /** Last index and commit index of this member's log. */
+  get logExtent(): { readonly lastIndex: number; readonly committed: number } {
+    return this.#parts.driver.node
+  }
+
   /** Called after a snapshot from another member has replaced the state. */
   onInstalled(): void {
     this.#config.onInstalled()
     this.blankLogTracker.onStored()
+    this.history.onInstalled()
     this.publisher.onInstalled()
     this.version.onInstalled()
   }

@@ -58,4 +58,10 @@ export class PublishedVoters {
     if (isPublishedVoter(this.#membership.members(), id, witness !== undefined)) return true
     return this.#node.applied < this.#loggedIndex && isPublishedVoter(this.#logged, id, witness !== undefined)
   }
+
+  /** Tells whether a member has published its attributes, whatever its role and the size of the cluster. */
+  hasPublished(id: MemberId): boolean {
+    const logged = this.#node.applied < this.#loggedIndex ? this.#logged.find((member) => member.id === id) : undefined
+    return [this.#membership.get(id), logged].some((member) => member !== undefined && member.clientUrls.length > 0)
+  }
 }

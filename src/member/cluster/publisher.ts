@@ -7,6 +7,7 @@ import { errors } from '../../proto/index.js'
 import type { Proposer } from '../inflight/proposer.js'
 import { publishRequest } from '../requests.js'
 import type { BlankLogTracker } from './blank-log-tracker.js'
+import type { History } from './history.js'
 
 export interface AttributePublisherOptions {
   readonly self: MemberId
@@ -21,6 +22,7 @@ export interface AttributePublisherOptions {
   readonly proposer: Pick<Proposer, 'submitAsync'>
   readonly membership: Pick<Membership, 'get'>
   readonly blankLogTracker: Pick<BlankLogTracker, 'isBlank' | 'made'>
+  readonly history: Pick<History, 'offer'>
 }
 
 export class AttributePublisher {
@@ -36,7 +38,7 @@ export class AttributePublisher {
   /** Retries until it succeeds or `close` is called. */
   async publish(): Promise<void> {
     const { self, clusterId, name, clientUrls, clock, logger, proposer, heartbeatMs, requestTimeoutMs } = this.#options
-    const { blankLogTracker } = this.#options
+    const { blankLogTracker, history } = this.#options
     const { signal } = this.#closing
     const fields = {
       'local-member-id': hexId(self),
@@ -56,7 +58,7 @@ export class AttributePublisher {
       const succeeded = new Promise<{ readonly status: undefined }>(
         (resolve) => (this.#succeed = () => resolve({ status: undefined })),
       )
-      const proposed = proposer.submitAsync(publishRequest(self, name, clientUrls))
+      const proposed = proposer.submitAsync(publishRequest(self, name, clientUrls, history.offer()))
       const { status: refusal } = await Promise.race([proposed, succeeded])
       if (signal.aborted) return
       if (refusal === undefined) {

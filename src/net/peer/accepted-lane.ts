@@ -1,7 +1,7 @@
 // The receiving end of a lane: a gRPC stream on which another member sends its Raft messages to this one.
 
 import type { Socket } from 'node:net'
-import { type MemberId, NO_MEMBER, hexId } from '../../base/index.js'
+import { type HistoryName, namesDiffer, parseHistoryName, type MemberId, NO_MEMBER, hexId } from '../../base/index.js'
 import { Code, type StreamCall, type StreamHandler } from '../../env/index.js'
 import { messageOf, quoratepeer } from '../../proto/index.js'
 import type { AcceptedStream, AdmittedStreams } from './admission.js'
@@ -26,6 +26,8 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
   readonly #isControl: boolean
   #instruments: PeerInstruments | undefined
   #isOver = false
+  /** Name of the sender's history, as far as it has told it. */
+  #history: HistoryName | undefined
   #heardMs: number
   #repliedMs = 0
   /** Bytes received and not decoded yet. */
@@ -139,6 +141,7 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
   #onHello(hello: quoratepeer.Hello): void {
     this.from = hello.fromId
     this.incarnationId = hello.incarnationId
+    this.#history = parseHistoryName(hello.history)
     const code = this.#admission.admit(this, hello)
     if (code === PeerCode.ACCEPTED) this.#instruments = this.#context.metrics.of(hello.fromId)
     if (code === PeerCode.ACCEPTED && this.#isControl) {
@@ -159,6 +162,8 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
   }
 
   #onBatch(batch: ReceivedBatch, instruments: PeerInstruments): void {
+    // Either member may have got its name since the handshake. The next one reports the conflict.
+    if (namesDiffer(this.#context.options.history?.name, this.#history)) return this.goAway(PeerCode.ORIGIN_MISMATCH)
     instruments.receivedBytes.inc(batch.sizeBytes)
     // A correct sender exceeds its credit by at most one frame, plus heartbeats and votes. More ends the stream.
     const boundBytes = this.#creditBytes + this.#largestBytes + PEER_LIMITS.urgentBytes
@@ -183,7 +188,8 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
     if (isSmall) this.#inbox.onProbe(this.from, { ...probe, ...renamed })
   }
 
-  #onPing({ nonce }: quoratepeer.Ping): void {
+  #onPing({ nonce, history }: quoratepeer.Ping): void {
+    this.#history ??= parseHistoryName(history)
     const unixMs = Math.max(0, Math.round(this.#context.options.clock.wallMs()))
     this.#reply({ pong: messageOf(quoratepeer.Pong, { nonce, unixMs }) })
   }

@@ -86,6 +86,9 @@ export class AdmittedStreams implements ClusterView {
     if (stream.lane !== Lane.LANE_CALLBACK) {
       for (const old of [...streams]) if (old !== stream && old.lane === stream.lane) old.goAway(PeerCode.CLOSING)
     }
+    options.history?.onAccepted(hello.fromId, hello.history)
+    // The snapshot may cover the entry that names the history.
+    if (stream.lane === Lane.LANE_SNAPSHOT) options.history?.adopt(hello.history)
     this.#members.onHeard(hello)
     return code
   }

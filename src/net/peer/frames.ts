@@ -205,4 +205,5 @@ export const probeFrame = ({
   return laneFrame({ beat: messageOf(quoratepeer.Beat, { ...probe, ...renamed, ...lists }) })
 }
 
-export const pingFrame = (nonce: bigint): Uint8Array => laneFrame({ ping: messageOf(quoratepeer.Ping, { nonce }) })
+export const pingFrame = (nonce: bigint, history = ''): Uint8Array =>
+  laneFrame({ ping: messageOf(quoratepeer.Ping, { nonce, history }) })

@@ -50,13 +50,14 @@ export function buildHello(
 }
 
 /** Handshake fields: the origin of the sender's data, and whether it knows that the receiver has served before. */
-export type OriginAndServedFields = Pick<quoratepeer.Hello, 'origin' | 'toPast'>
+export type OriginAndServedFields = Pick<quoratepeer.Hello, 'origin' | 'history' | 'toPast'>
 
 export const buildOriginAndServedFields = (
-  { origin, hasServed }: PeerNetworkOptions,
+  { origin, historyClaim, hasServed }: PeerNetworkOptions,
   to: quoratepeer.Hello['toId'],
 ): OriginAndServedFields => ({
   origin: origin ?? '',
+  history: historyClaim?.() ?? '',
   toPast: hasServed === undefined ? Past.PAST_UNTOLD : hasServed(to) ? Past.PAST_SERVED : Past.PAST_NONE,
 })
 
@@ -75,6 +76,7 @@ export function buildHelloAck(
   ack.serverVersion = options.serverVersion
   ack.minClusterVersion = options.minClusterVersion
   ack.creditBytes = creditBytes
+  ack.vouches = code === PeerCode.ACCEPTED && options.history?.judge(hello.history, hello.fromId) === 'vouched'
   ack.hasAccounts = true
   ack.hasDowngrades = true
   if (code === PeerCode.DUPLICATE_INCARNATION) ack.retryAfterMs = PEER_LIMITS.refusedRedialMs
@@ -112,6 +114,7 @@ export function checkHello(
   if (hello.clusterId !== options.clusterId) return PeerCode.CLUSTER_ID_MISMATCH
   // Check the origin first: MEMBER_REMOVED stops the dialer, and a removal in a different history must not do that.
   if (originsDiffer(options.origin, parseOrigin(hello.origin))) return PeerCode.ORIGIN_MISMATCH
+  if (options.history?.judge(hello.history, fromId) === 'other') return PeerCode.ORIGIN_MISMATCH
   if (cluster.isRemoved(fromId)) return PeerCode.MEMBER_REMOVED
   if (hello.toId !== options.memberId || hello.lane !== lane) return PeerCode.TO_MISMATCH
   if (!cluster.isReady) return PeerCode.NOT_READY

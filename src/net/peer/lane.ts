@@ -11,7 +11,7 @@
 // Forwarded proposals are kept for the next dial: they are sent only once, and their proposer would not learn that they
 // were dropped.
 
-import { type MemberId, hexId, errorText } from '../../base/index.js'
+import { type HistoryName, type MemberId, hexId, errorText, parseHistoryName } from '../../base/index.js'
 import type { LinkProbe, Timer } from '../../env/index.js'
 import { quoratepeer, type raftpb } from '../../proto/index.js'
 import { DialedCallback } from './callback.js'
@@ -107,6 +107,8 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   #pingNonce = 0n
   #pingSentMs = 0
   #isPingDue = false
+  /** Name of our history, if the other member has been told it on this stream. */
+  #toldHistory: HistoryName | undefined
   #isReported = false
   #complaint = ''
   #complainedMs = 0
@@ -216,6 +218,8 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   flush(): void {
     if (this.#state !== 'open') return
     const call = this.#call!
+    // The name must precede the first message that this member sends as a part of that history.
+    this.#isPingDue ||= this.#toldHistory !== this.#context.options.history?.name
     while (this.#hasOutput() && call.isWritable) {
       if (this.#isPingDue) this.#ping(call)
       else if (this.#probe !== undefined) this.#writeProbe(call, this.#probe)
@@ -302,7 +306,9 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
       return
     }
     this.#call = new DialedCall(this.#channel, this.#kind.path, quoratepeer.LaneReplyCodec, this)
-    this.#call.write(helloFrame(this.#context.hello(this.#kind.lane, this.#owner.id, route)))
+    const hello = this.#context.hello(this.#kind.lane, this.#owner.id, route)
+    this.#toldHistory = parseHistoryName(hello.history)
+    this.#call.write(helloFrame(hello))
   }
 
   #callBack(): void {
@@ -334,6 +340,10 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
       this.#fail('response from another member', PEER_LIMITS.redialMs)
       return
     }
+    // A member without a name accepts any history, so check its claim here too.
+    if (options.history?.judge(ack.history, ack.memberId) === 'other')
+      return this.#onRefusal(PeerCode.ORIGIN_MISMATCH, codeText(PeerCode.ORIGIN_MISMATCH), 0, ack)
+    if (ack.vouches) options.history?.adopt(ack.history)
     if (!this.#owner.isOlder(ack)) return this.#open(ack.creditBytes)
     this.refuseOlder()
     this.#hooks.onOlderRelease(this.#owner.id, ack)
@@ -486,7 +496,9 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     this.#pingNonce++
     this.#pingSentMs = this.#context.nowMs()
     this.#writtenMs = this.#pingSentMs
-    call.write(pingFrame(this.#pingNonce))
+    const name = this.#context.options.history?.name
+    call.write(pingFrame(this.#pingNonce, name === this.#toldHistory ? '' : name))
+    this.#toldHistory = name
   }
 
   #onPong(pong: quoratepeer.Pong): void {

@@ -324,19 +324,20 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkInspector, NetworkHooks
     this.#context.options.onOlderRelease?.()
   }
 
-  onOtherOrigin(id: MemberId, history: OriginAndServedFields): void {
+  onOtherOrigin(id: MemberId, fields: OriginAndServedFields): void {
     const { options } = this.#context
-    const origin = parseOrigin(history.origin)
+    const other = { origin: parseOrigin(fields.origin), history: fields.history }
     const peer = this.#peers.get(id)
-    if (peer !== undefined) peer.otherOrigin = origin
-    this.#warnings.warn(`${id} ${origin}`, 'refused a member whose data has a different origin', {
+    // Beside a working link, the other process is a forgotten machine with the same ID, and no trouble of this cluster.
+    if (peer?.report.works === false) peer.otherOrigin = other
+    this.#warnings.warn(`${id} origin`, 'refused a member whose data has a different origin', {
       'local-member-id': hexId(options.memberId),
       'remote-peer-id': hexId(id),
-      error: `this member ${originText(options.origin)}, but that one ${originText(origin)}`,
+      error: `this member ${originText(options.origin, options.historyClaim?.())}, but that one ${originText(other.origin, other.history)}`,
       remedy: ORIGIN_REMEDY,
     })
     // Deferred so that our refusal is sent first: the callback may exit the process.
-    options.clock.soon(() => options.onOtherOrigin?.(id, origin, history.toPast === Past.PAST_SERVED))
+    options.clock.soon(() => options.onOtherOrigin?.(id, other, fields.toPast === Past.PAST_SERVED))
   }
 
   onRemoved(): void {

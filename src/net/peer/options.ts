@@ -3,7 +3,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { RequestOptions } from 'node:https'
 import type { Socket } from 'node:net'
-import type { ClusterId, MemberId, Origin } from '../../base/index.js'
+import type { ClusterId, HistoryName, MemberId, Origin } from '../../base/index.js'
 import type {
   Clock,
   LabelledMetrics,
@@ -43,8 +43,8 @@ export interface LinkReport {
   readonly dialedAt: string | undefined
   /** Set if another process uses our member ID: the other member refuses us for that, or we have found one earlier. */
   readonly isDuplicate: boolean
-  /** Origin of the other member's data (empty start or restore), if it differed from ours at the last handshake. */
-  readonly otherOrigin?: Origin
+  /** Origin of the other member's data, if it differed from ours at the last handshake. */
+  readonly otherOrigin?: PeerOrigin
   /** Set if the other member was refused at the last handshake, because its release is too old. */
   readonly isOlder?: true
 }
@@ -62,6 +62,28 @@ export interface LinkInspector {
    * Finds out who responds at `url`. If another process has our ID, this one stops accepting detours. Never rejects.
    */
   occupantOf(url: string): Promise<PeerUrlOccupant>
+}
+
+/** The state from which a member's log began, and its claim about the history since. */
+export interface PeerOrigin {
+  readonly origin: Origin
+  /** A `HistoryClaim`, or any text that a peer has sent; empty if it makes none. */
+  readonly history: string
+}
+
+/** `vouched`: the other member has no name, but belongs to our history. `compatible`: nothing says that it does not. */
+export type HistoryVerdict = 'other' | 'compatible' | 'vouched'
+
+/** Decides whether another member belongs to our history. */
+export interface HistoryJudge {
+  /** Once set, it never changes. */
+  readonly name: HistoryName | undefined
+  judge(claim: string, from: MemberId): HistoryVerdict
+  acceptsQuery(claim: string): boolean
+  /** Called when a stream of `from` was accepted. */
+  onAccepted(from: MemberId, claim: string): void
+  /** Takes the name in `claim`, if it has one and we have none. */
+  adopt(claim: string): void
 }
 
 export interface PeerNetworkOptions {
@@ -84,8 +106,12 @@ export interface PeerNetworkOptions {
    * unknown.
    */
   readonly origin?: Origin
+  /** Returns what we tell others about our history. Default: nothing. */
+  readonly historyClaim?: () => string
+  /** Members of different histories refuse each other too. Default: all are accepted. */
+  readonly history?: HistoryJudge
   /** Called on both sides when a handshake fails for different origins. `hasServed` is what the other says about us. */
-  readonly onOtherOrigin?: (id: MemberId, origin: Origin, hasServed: boolean) => void
+  readonly onOtherOrigin?: (id: MemberId, other: PeerOrigin, hasServed: boolean) => void
   /** Called whenever a member is refused because its release is too old. `LinkReport.isOlder` says which. */
   readonly onOlderRelease?: () => void
   /** Timeout for connecting to a member. Once connected, `readTimeoutMs` applies to its response. */

@@ -1,7 +1,7 @@
 // Our side of the link to one other quorate member: its two lanes for Raft messages, its queries, routes and health.
 
 import type { Socket } from 'node:net'
-import { type MemberId, type Origin, hexId } from '../../base/index.js'
+import { type MemberId, hexId } from '../../base/index.js'
 import type { LinkProbe } from '../../env/index.js'
 import type { quoratepeer, raftpb } from '../../proto/index.js'
 import type { NetworkHooks, PeerContext, Route } from './context.js'
@@ -12,7 +12,7 @@ import { APPEND_LANE, CONTROL_LANE, Lane, type LaneOwner } from './lane.js'
 import { PEER_LIMITS } from './limits.js'
 import { LinkHealth, UNHEALTHY_LOG_INTERVAL_MS } from './link-health.js'
 import { isForAppendLane, isProposal } from './messages.js'
-import type { LinkReport } from './options.js'
+import type { PeerOrigin, LinkReport } from './options.js'
 import { PeerLiveness } from './peer-liveness.js'
 import { QueryLane } from './queries.js'
 import { isOlderRelease } from './release.js'
@@ -30,7 +30,7 @@ export class Peer implements LaneOwner, RoutesOwner {
   /** Set if the peer is not in our member list, and is known only from its handshake. */
   isStranger: boolean
   /** Origin of the member's data, if it differed from ours at the last handshake. */
-  otherOrigin: Origin | undefined
+  otherOrigin: PeerOrigin | undefined
   readonly queries: QueryLane
   readonly liveness: PeerLiveness
   readonly #context: PeerContext

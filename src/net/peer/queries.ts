@@ -29,13 +29,14 @@ import { PeerCode, REMOVED_TEXT, codeText } from './handshake.js'
 import { lacksTunnel } from './http-tunnel.js'
 import { identifyPeerOnRoute, grpcNotForwardedText } from './identify.js'
 import { PEER_LIMITS } from './limits.js'
-import type { PeerNetworkOptions } from './options.js'
+import type { HistoryJudge, PeerNetworkOptions } from './options.js'
 import { OLDER_RELEASE_TEXT, isOlderRelease } from './release.js'
 
 const CLUSTER = 'quorate-cluster-id'
 const FROM = 'quorate-from-id'
 const TO = 'quorate-to-id'
 const ORIGIN = 'quorate-origin'
+const HISTORY = 'quorate-history'
 const RELEASE = 'quorate-release'
 
 /** What the receiving member needs to check a query's cluster, sender and addressee. */
@@ -43,6 +44,7 @@ export interface QueryGuard {
   readonly memberId: MemberId
   readonly clusterId: ClusterId
   readonly origin?: Origin
+  readonly history?: Pick<HistoryJudge, 'acceptsQuery'>
   isRemoved(id: MemberId): boolean
 }
 
@@ -84,6 +86,7 @@ function refusalOf(metadata: CallMetadata, guard: QueryGuard): Status | undefine
   const from = idOf(metadata.get(FROM))
   if (idOf(metadata.get(CLUSTER)) !== guard.clusterId || from === undefined) return WRONG_CLUSTER
   if (originsDiffer(guard.origin, parseOrigin(metadata.get(ORIGIN)))) return WRONG_ORIGIN
+  if (guard.history?.acceptsQuery(metadata.get(HISTORY) ?? '') === false) return WRONG_ORIGIN
   if (guard.isRemoved(from as MemberId)) return REMOVED
   // A query without a release passes, because 0.11.0 sends none.
   if (isOlderRelease(metadata.get(RELEASE) ?? '')) return OLDER_RELEASE
@@ -193,7 +196,8 @@ export class QueryLane {
     const routes = this.#routes()
     const route = routes[this.#routePos % Math.max(1, routes.length)]
     if (route === undefined) throw new Error('no address')
-    this.#connection = new QueryConnection(this.#context.dial(route, PEER_LIMITS.frameBytes, this.#metadata))
+    const metadata = [...this.#metadata, new PreparedField(HISTORY, this.#context.options.historyClaim?.() ?? '', true)]
+    this.#connection = new QueryConnection(this.#context.dial(route, PEER_LIMITS.frameBytes, metadata))
     return this.#connection
   }
 

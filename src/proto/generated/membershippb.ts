@@ -214,6 +214,8 @@ export const ClusterVersionSetRequestCodec: WireCodec<ClusterVersionSetRequest> 
 export class ClusterMemberAttrSetRequest {
   memberId: MemberId = NO_MEMBER
   memberAttributes: Attributes | undefined = undefined
+  /** quorate only: the name that the history gets if this is its first such entry. etcd ignores it. */
+  history: string = ''
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -231,6 +233,10 @@ export function readClusterMemberAttrSetRequest(r: Reader, end: number, m: Clust
         r.leave()
         break
       }
+      case 8002: {
+        m.history = r.string(end, 'membershippb.ClusterMemberAttrSetRequest.history')
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -239,6 +245,10 @@ export function readClusterMemberAttrSetRequest(r: Reader, end: number, m: Clust
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeClusterMemberAttrSetRequest(w: Writer, m: ClusterMemberAttrSetRequest): void {
+  if (m.history !== '') {
+    w.string(m.history)
+    w.varint32(8002)
+  }
   if (m.memberAttributes !== undefined) {
     const size = w.size()
     writeAttributes(w, m.memberAttributes)

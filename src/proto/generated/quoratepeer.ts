@@ -1345,6 +1345,8 @@ export class Hello {
   origin: string = ''
   /** The dialer's release of quorate (src/net/peer/release.ts); empty up to 0.11.0. */
   release: string = ''
+  /** The dialer's claim about its history (src/base/origin.ts); empty up to 0.11.0. */
+  history: string = ''
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -1428,6 +1430,10 @@ export function readHello(r: Reader, end: number, m: Hello): void {
         m.release = r.string(end, 'quoratepeer.Hello.release')
         break
       }
+      case 162: {
+        m.history = r.string(end, 'quoratepeer.Hello.history')
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -1436,6 +1442,10 @@ export function readHello(r: Reader, end: number, m: Hello): void {
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeHello(w: Writer, m: Hello): void {
+  if (m.history !== '') {
+    w.string(m.history)
+    w.varint32(162)
+  }
   if (m.release !== '') {
     w.string(m.release)
     w.varint32(154)
@@ -1589,6 +1599,9 @@ export class HelloAck {
   toPast: number = 0
   origin: string = ''
   release: string = ''
+  history: string = ''
+  /** The dialer has no name for its history, and may take the one in `history`. */
+  vouches: boolean = false
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -1664,6 +1677,14 @@ export function readHelloAck(r: Reader, end: number, m: HelloAck): void {
         m.release = r.string(end, 'quoratepeer.HelloAck.release')
         break
       }
+      case 146: {
+        m.history = r.string(end, 'quoratepeer.HelloAck.history')
+        break
+      }
+      case 152: {
+        m.vouches = r.bool(end)
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -1672,6 +1693,14 @@ export function readHelloAck(r: Reader, end: number, m: HelloAck): void {
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeHelloAck(w: Writer, m: HelloAck): void {
+  if (m.vouches) {
+    w.bool(m.vouches)
+    w.varint32(152)
+  }
+  if (m.history !== '') {
+    w.string(m.history)
+    w.varint32(146)
+  }
   if (m.release !== '') {
     w.string(m.release)
     w.varint32(138)
@@ -1857,6 +1886,8 @@ export const CreditCodec: WireCodec<Credit> = {
 
 export class Ping {
   nonce: bigint = 0n
+  /** The name of the sender's history, if it has got one since its hello. */
+  history: string = ''
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -1868,6 +1899,10 @@ export function readPing(r: Reader, end: number, m: Ping): void {
         m.nonce = r.uint64(end)
         break
       }
+      case 18: {
+        m.history = r.string(end, 'quoratepeer.Ping.history')
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -1876,6 +1911,10 @@ export function readPing(r: Reader, end: number, m: Ping): void {
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writePing(w: Writer, m: Ping): void {
+  if (m.history !== '') {
+    w.string(m.history)
+    w.varint32(18)
+  }
   if (m.nonce !== 0n) {
     w.int64(m.nonce)
     w.varint32(8)

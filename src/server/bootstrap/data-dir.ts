@@ -1,8 +1,8 @@
 // Storage of a member's state: a directory on a disk (disk-data-dir.ts), or memory.
 
-import { type Index, type Origin, invariant } from '../../base/index.js'
+import { type HistoryClaim, type Index, type Origin, invariant } from '../../base/index.js'
 import type { BackendDirectories, FileSystem, LogProvider } from '../../env/index.js'
-import type { IncomingDatabaseFile, HeldVersionStorage } from '../../member/index.js'
+import type { IncomingDatabaseFile, HeldVersionStorage, HistoryStorage } from '../../member/index.js'
 import type { DiskSpace } from '../disk/disk-space.js'
 import type { StateStorage } from '../environment.js'
 import type { Resources } from '../resources.js'
@@ -23,6 +23,10 @@ export interface DataDir {
   readonly receiveDatabase: (() => Promise<IncomingDatabaseFile>) | undefined
   /** The state from which the cluster began, empty or restored. Set by `survey`, and when a log is created. */
   readonly origin: Origin
+  /** Keeps the name of the history, which `survey` reads; undefined if the data is in memory. */
+  readonly history: HistoryStorage | undefined
+  /** Claim of the data that the last `survey` found, for queries before the member runs. */
+  readonly claim: HistoryClaim
   /** True if the last `survey` found no data that a leader or a restore has written. */
   readonly wasBlank: boolean
 
@@ -62,6 +66,8 @@ export const memoryDataDir = (fs: FileSystem, { stores, log }: StateStorage): Da
   space: undefined,
   receiveDatabase: undefined,
   origin: 'unknown',
+  history: undefined,
+  claim: 'unnamed-0',
   wasBlank: true,
   prepare: nothing,
   hasLog: () => log.exists(),

@@ -1,6 +1,14 @@
 // A member's data directory on a disk. docs/internals/storage.md lists its files.
 
-import { type Index, NO_INDEX, type Origin, formatMs } from '../../base/index.js'
+import {
+  type HistoryClaim,
+  type HistoryName,
+  type Index,
+  NO_INDEX,
+  type Origin,
+  SerialQueue,
+  formatMs,
+} from '../../base/index.js'
 import { readAppliedPoint } from '../../core/apply/index.js'
 import type { ServerConfig } from '../config/index.js'
 import type { MemberEncryption } from '../../storage/encryption/index.js'
@@ -78,6 +86,11 @@ export class DiskDataDir implements DataDir {
   readonly stores: BackendDirectories
   readonly space: DiskSpace
   origin: Origin = 'unknown'
+  readonly history = {
+    name: undefined as HistoryName | undefined,
+    save: (name: HistoryName) => this.#saveHistory(name),
+  }
+  claim: HistoryClaim = 'unnamed-0'
   wasBlank = true
   readonly #config: ServerConfig
   readonly #env: DiskEnvironment
@@ -85,6 +98,8 @@ export class DiskDataDir implements DataDir {
   readonly #encryption: MemberEncryption | undefined
   /** Identity and origin of the WAL, which are recorded in each store directory. Undefined without a readable WAL. */
   #mark: StoreOriginMark | undefined
+  /** Orders the writing of marks with the removal of stores, which would otherwise leave a directory of marks. */
+  readonly #marking = new SerialQueue()
   /**
    * Caches the origin of a restored etcd database. Computing it reads the whole file, and a start runs `survey` often.
    */
@@ -104,9 +119,22 @@ export class DiskDataDir implements DataDir {
     this.space = space
     this.fs = encryption?.fs ?? space.fs
     const stores = levelDirectories(this.fs, config.memberDir, (path) => this.#openStore(path))
-    const sync = (slot: StoreDirectory): Promise<void> =>
-      this.#mark === undefined ? stores.sync(slot) : writeMark(space.fs, `${config.memberDir}/${slot}`, this.#mark)
-    this.stores = { ...stores, sync }
+    this.stores = {
+      ...stores,
+      sync: (slot) => this.#marking.run(() => this.#writeMark(slot) ?? stores.sync(slot)),
+      remove: (slot) => this.#marking.run(() => stores.remove(slot)),
+    }
+  }
+
+  #writeMark(slot: StoreDirectory): Promise<void> | undefined {
+    return this.#mark && writeMark(this.space.fs, `${this.#config.memberDir}/${slot}`, this.#mark, this.history.name)
+  }
+
+  #saveHistory(name: HistoryName): Promise<void> {
+    this.history.name = name
+    return this.#marking.run(async () => {
+      for (const slot of await this.stores.list()) await this.#writeMark(slot)
+    })
   }
 
   /**
@@ -149,6 +177,10 @@ export class DiskDataDir implements DataDir {
     const { wal, origin } = survey
     if (origin instanceof Error) return survey
     this.origin = origin
+    // A step that copies the store, as to encrypt it, leaves the marks behind.
+    this.history.name = wal && (survey.history ?? this.history.name)
+    this.claim =
+      this.history.name ?? `unnamed-${wal?.kind === 'read' && wal.lastWriter === 'leader' ? wal.end.commit : 0}`
     this.wasBlank = wal === undefined || (wal.kind === 'read' && origin === 'empty' && wal.lastWriter !== 'leader')
     this.#mark = wal?.kind === 'read' ? { log: wal, origin } : undefined
     return survey

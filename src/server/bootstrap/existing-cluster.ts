@@ -1,10 +1,20 @@
 // Queries the members of a running cluster over their peer ports before this member starts, like etcd's
 // server/etcdserver/cluster_util.go.
 
-import { type ClusterId, type Origin, clusterId, hexId, originsDiffer, parseOrigin } from '../../base/index.js'
+import {
+  type ClusterId,
+  type Origin,
+  clusterId,
+  hexId,
+  namesDiffer,
+  originsDiffer,
+  parseHistoryName,
+  parseOrigin,
+} from '../../base/index.js'
 import type { Logger } from '../../env/index.js'
 import { type MemberRecord, decodeMemberListJson } from '../../proto/index.js'
 import type { FirstStart } from '../../member/index.js'
+import type { PeerOrigin } from '../../net/index.js'
 
 /** Requests an HTTP endpoint of a peer port. Rejects if the member does not respond in time. */
 export type PeerHttpGet = (
@@ -19,6 +29,7 @@ export type PeerHttpGet = (
 }>
 
 const ORIGIN_HEADER = 'x-quorate-origin'
+const HISTORY_HEADER = 'x-quorate-history'
 
 export interface ExistingCluster {
   readonly clusterId: ClusterId
@@ -95,10 +106,14 @@ export function originToJoin(
  * enough to tell: a cluster that was restored with the old token has the old ID.
  */
 export const rejectOtherOrigins =
-  (httpGet: PeerHttpGet, own: () => Origin): PeerHttpGet =>
+  (httpGet: PeerHttpGet, own: () => PeerOrigin): PeerHttpGet =>
   async (...request) => {
     const response = await httpGet(...request)
-    return originsDiffer(own(), parseOrigin(response.headers[ORIGIN_HEADER])) ? { ...response, status: 412 } : response
+    const { origin, history } = own()
+    const isOther =
+      originsDiffer(origin, parseOrigin(response.headers[ORIGIN_HEADER])) ||
+      namesDiffer(parseHistoryName(history), parseHistoryName(response.headers[HISTORY_HEADER]))
+    return isOther ? { ...response, status: 412 } : response
   }
 
 class NoMembers extends Error {

@@ -1,8 +1,8 @@
 // Reads a WAL and summarises it for survey.ts, which inspects the data directory at start-up. Changes nothing.
 
-import { type ClusterId, type Index, type MemberId, NO_INDEX, type Origin } from '../../base/index.js'
+import { type ClusterId, type HistoryName, type Index, type MemberId, NO_INDEX, type Origin } from '../../base/index.js'
 import { type FileSystem, type RecoveredLog, silentLogger } from '../../env/index.js'
-import { type LogEnd, logEndOf } from '../../member/index.js'
+import { type LogEnd, historyOfLog, logEndOf } from '../../member/index.js'
 import { type TornTail, WalCorrupt, hasWal, inspectWal } from '../../storage/index.js'
 
 /** Result of inspecting a WAL. A bad record that later writes follow is not a torn write, so it counts as `corrupt`. */
@@ -13,6 +13,8 @@ export interface WalSummary {
   readonly clusterId: ClusterId
   readonly memberId: MemberId
   readonly origin?: Origin
+  /** Name of the history, if the log still has the entry that gave it. */
+  readonly history?: HistoryName
   /** Index of the Raft snapshot with which the log begins. */
   readonly first: Index
   readonly end: LogEnd
@@ -45,7 +47,8 @@ export async function findLog(
     const isMember = snapshot !== undefined || hardState.commit > 0
     const stage = isMember ? 'member' : hardState.term > 0 ? 'joining' : 'blank'
     const first = snapshot?.index ?? NO_INDEX
-    const identity = { clusterId, memberId, ...(origin && { origin }) }
+    const history = historyOfLog(log, hardState.commit)
+    const identity = { clusterId, memberId, ...(origin && { origin }), ...(history && { history }) }
     const end = logEndOf(log)
     // Initial members write their first entries themselves, in term 1.
     const lastWriter = end.term === 0 ? 'nobody' : end.term === 1 ? 'bootstrap' : 'leader'

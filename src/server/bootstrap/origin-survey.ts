@@ -6,7 +6,7 @@
 // no entries of a leader yet. etcd's tools record no origin, so the first start computes it from the database, and only
 // the mark stores it.
 
-import { type MemberId, NO_INDEX, type Origin, originsDiffer } from '../../base/index.js'
+import { type HistoryName, type MemberId, NO_INDEX, type Origin, namesDiffer, originsDiffer } from '../../base/index.js'
 import { type FileSystem, STORE_DIRECTORIES, type StoreDirectory } from '../../env/index.js'
 import {
   BboltCorrupt,
@@ -17,6 +17,7 @@ import {
   emptyBootstrapEndIndex,
   isMarkOf,
   describePathOrigin,
+  readHistories,
   readMarks,
   storeMismatch,
   withSource,
@@ -93,6 +94,29 @@ export async function surveyOrigin(
   if (restored?.isUnopened === true && !hasRun && log.lastWriter === 'leader')
     return new OriginMismatch(`${state} and was never used`, `${walDir} holds the log of a cluster that has run`)
   return log.origin ?? origin
+}
+
+/**
+ * Finds the name of the history in the log or the store, and checks that both agree. Two bootstraps with equal flags
+ * have equal marks, so only this keeps the log of one from being replayed on the store of the other.
+ */
+export async function surveyHistory(
+  fs: FileSystem,
+  { memberDir, walDir }: EtcdDirectory,
+  { store, log, isLeftBehind }: Surveyed,
+): Promise<HistoryName | OriginMismatch | undefined> {
+  if (log === undefined || (log.kind === 'read' && log.lastWriter !== 'leader')) return undefined
+  const logged = log.kind === 'read' ? log.history : undefined
+  // etcd may have replaced the log, and an import will replace the store.
+  if (isLeftBehind && logged !== undefined) return logged
+  const slots = store === undefined ? STORE_DIRECTORIES : [store]
+  const names = (await Promise.all(slots.map((slot) => readHistories(fs, `${memberDir}/${slot}`)))).flat()
+  const other = names.find((name) => namesDiffer(name, logged))
+  if (other === undefined) return logged ?? (new Set(names).size === 1 ? names[0] : undefined)
+  return new OriginMismatch(
+    describePathOrigin(`${memberDir}/${slots[0]}`, undefined, undefined, other),
+    describePathOrigin(walDir, undefined, undefined, logged),
+  )
 }
 
 /** Describes etcd's database if it is freshly restored. `emptyUntil` is the result of `emptyBootstrapEndIndex`. */

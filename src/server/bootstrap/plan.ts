@@ -10,7 +10,7 @@ import { WalCorrupt, walDirIn } from '../../storage/index.js'
 import { ImportRefused } from '../import/index.js'
 import { type ConfiguredCluster, copiedDiskError, configuredCluster } from './copied-disk.js'
 import type { WalInspection } from './log-survey.js'
-import { otherOriginRefusal } from './other-origin.js'
+import { otherOriginRefusal } from './stay-down.js'
 import type { ReplacementRecord } from './replacement-record.js'
 import type { DirectorySurvey } from './survey.js'
 

@@ -5,7 +5,7 @@
 // nothing, so it opens a temporary copy of LevelDB's files.
 
 import { type AppliedPoint, readAppliedPoint } from '../../core/apply/index.js'
-import { type Index, NO_INDEX, type Origin } from '../../base/index.js'
+import { type HistoryName, type Index, NO_INDEX, type Origin } from '../../base/index.js'
 import {
   FileLocked,
   type FileSystem,
@@ -45,7 +45,7 @@ import {
 } from '../../storage/index.js'
 import { type WalInspection, findLog } from './log-survey.js'
 import { type ReplacementRecord, readReplacementRecord } from './replacement-record.js'
-import { type DatabaseOriginReader, surveyOrigin } from './origin-survey.js'
+import { type DatabaseOriginReader, surveyHistory, surveyOrigin } from './origin-survey.js'
 
 export interface DirectorySurvey {
   /** The error from trying to lock the log, if another process holds that lock. */
@@ -71,7 +71,8 @@ export interface DirectorySurvey {
   readonly store: StoreState
   /** The origin of the log and the data, or an error if their origins differ. */
   readonly origin: Origin | OriginMismatch
-  /** This member bootstrapped alone, and exited when a member of a restored cluster dialled it (other-origin.ts). */
+  readonly history?: HistoryName | undefined
+  /** This member has exited, because its cluster began in the place of another (stay-down.ts). */
   readonly hasMetOtherOrigin: boolean
   /**
    * There is a log, but no server has run on the data directory: it was just restored, or only `--wal-dir` has files.
@@ -153,14 +154,12 @@ export async function surveyDirectory(directory: EtcdDirectory, parts: SurveyPar
   const hasRun = [...STORE_DIRECTORIES, etcdOriginalsDirName(1)].some((name) => names.includes(name))
   const isLogAlone = logs.log === 'present' && !usesDefaultWalDir(directory) && logs.database.kind === 'missing'
   const isRestored = logs.wal?.kind === 'read' && logs.wal.first > 0 && logs.wal.lastWriter === 'bootstrap'
+  const surveyed = { store, log: logs.wal, hasRun, isLeftBehind: logs.database.kind === 'newer' }
+  const origin = await surveyOrigin(fs, directory, surveyed, parts.originOf ?? computeDatabaseOrigin)
+  const history = origin instanceof Error ? undefined : await surveyHistory(fs, directory, surveyed)
   const survey: DirectorySurvey = {
     ...logs,
-    origin: await surveyOrigin(
-      fs,
-      directory,
-      { store, log: logs.wal, hasRun, isLeftBehind: logs.database.kind === 'newer' },
-      parts.originOf ?? computeDatabaseOrigin,
-    ),
+    ...(history instanceof Error ? { origin: history } : { origin, history }),
     hasMetOtherOrigin: names.includes(OTHER_ORIGIN_FILE),
     isNewDirectory: !hasRun && (isLogAlone || isRestored),
     inUse: await holderOf(fs, walDir),

@@ -16,10 +16,10 @@
 //
 // Later, a member that finds its data wrong asks `rebuild` to prepare the next start.
 
-import { type Origin, untilAborted } from '../../base/index.js'
+import { untilAborted } from '../../base/index.js'
 import { type HttpHandler, notFound, route } from '../../api/http/index.js'
 import { DataInconsistent, type Member } from '../../member/index.js'
-import { queryPeer } from '../../net/index.js'
+import { type PeerOrigin, queryPeer } from '../../net/index.js'
 import { type PeerHttpGet, rejectOtherOrigins } from '../bootstrap/existing-cluster.js'
 import { ClusterFormation } from '../bootstrap/formation/formation.js'
 import { InitialRestore } from '../bootstrap/formation/initial-restore.js'
@@ -57,14 +57,18 @@ export class ClusterChoice {
     this.#formation = findsClusterAutomatically(config) ? new ClusterFormation(config, env, formationParts) : undefined
     const pages = (this.pages = new Map([known.page]))
     if (this.#formation !== undefined) pages.set(PROBE_PATH, this.#formation.page)
-    // Ignore peers whose cluster began from another state (origin): they must not make this member give up its data. An
+    // Ignore peers whose data has another origin: they must not make this member give up its data. An
     // empty member has nothing to lose, so it accepts any origin.
-    const origin = (): Origin => (dataDir.wasBlank ? 'unknown' : dataDir.origin)
+    const own = (): PeerOrigin =>
+      dataDir.wasBlank ? { origin: 'unknown', history: '' } : { origin: dataDir.origin, history: dataDir.claim }
     this.#rebuild = new SelfReplacement(config, env, {
-      httpGet: rejectOtherOrigins(httpGet, origin),
+      httpGet: rejectOtherOrigins(httpGet, own),
       eventHistory,
-      ask: (as, to, method, request, timeoutMs) =>
-        queryPeer({ ...networkOptions(config, env, as, dial), origin: origin() }, to, method, request, timeoutMs),
+      ask: (as, to, method, request, timeoutMs) => {
+        const { origin, history } = own()
+        const options = { ...networkOptions(config, env, as, dial), origin, historyClaim: () => history }
+        return queryPeer(options, to, method, request, timeoutMs)
+      },
     })
   }
 

@@ -1,15 +1,7 @@
 // Builds a member from its open data, connects it with the other members, and handles the cases in which it stops by
 // itself.
 
-import {
-  type MemberId,
-  NO_MEMBER,
-  ORIGIN_REMEDY,
-  type Origin,
-  hexId,
-  originText,
-  untilAborted,
-} from '../../base/index.js'
+import { type MemberId, NO_MEMBER, ORIGIN_REMEDY, hexId, originText, untilAborted } from '../../base/index.js'
 import { type PeerReceiver, exponentialBuckets } from '../../env/index.js'
 import { createPeerHandler } from '../../api/http/index.js'
 import { type MemberProblem, memberProblem } from '../../api/status/index.js'
@@ -27,15 +19,16 @@ import type { KeptDatabase } from '../import/index.js'
 import { EntriesLost } from '../../core/raft/index.js'
 import { HealthState, peerQueryService } from '../../api/grpc/index.js'
 import { encodeV2Store, planSnapshotFile } from '../../storage/index.js'
-import type { RaftNetwork } from '../../net/index.js'
+import type { PeerOrigin, RaftNetwork } from '../../net/index.js'
 import { ApplyTimer } from '../../telemetry/request-log/index.js'
-import { quoratepeer, type raftpb } from '../../proto/index.js'
+import { type MemberRecord, quoratepeer, type raftpb } from '../../proto/index.js'
 import { BackupReports } from '../backup-reports.js'
 import { fetchClusterWithId } from '../bootstrap/existing-cluster.js'
+import { HistoryCheck } from '../bootstrap/history-check.js'
 import { DiskLost, LostDiskCheck } from '../bootstrap/lost-disk.js'
 import { MEMBER_LIST_TIMEOUT_MS, otherPeerUrls } from '../bootstrap/replace/replace.js'
 import { type OpenData, snapshotLoader } from '../bootstrap/open-data.js'
-import { otherOriginRefusal, recordOtherOrigin } from '../bootstrap/other-origin.js'
+import { otherOriginRefusal, recordOtherOrigin } from '../bootstrap/stay-down.js'
 import { REPLACE_BY_HAND, findsClusterAutomatically } from '../bootstrap/plan.js'
 import { openTicketFile } from '../bootstrap/witness.js'
 import type { ClusterChoice } from './cluster-choice.js'
@@ -83,6 +76,7 @@ interface Opened {
   readonly choice: ClusterChoice
   readonly login: LoginParts
   readonly network: RaftNetwork
+  readonly history: HistoryCheck
   readonly versionMark: HeldVersionStorage | undefined
   readonly tickets: TicketStorage | undefined
   /** etcd's database file; undefined for a member whose directory etcd cannot take over. */
@@ -105,7 +99,7 @@ export class MemberWiring {
   #defragmenting = 0
   #missingFiles: MissingFiles | undefined
   #lostDisk: LostDiskCheck | undefined
-  #staysDown = false
+  #stayingDown: Promise<void> | undefined
 
   private constructor(context: StartContext, data: OpenData, opened: Opened, owner: MemberOwner) {
     const { config, env } = context
@@ -149,9 +143,18 @@ export class MemberWiring {
   ): Promise<MemberWiring> {
     const { config, env, dataDir, dial, tracing, resources } = context
     const { backend, openedLog, state } = data
+    const history = new HistoryCheck({
+      origin: dataDir.origin,
+      logger: env.logger,
+      member: () => wiring.member,
+      membersAt: (id) => wiring.#membersAt(id),
+      onDisplaced: () => (wiring.#stayingDown ??= wiring.#stayDown()),
+    })
     const olderMembers = new OlderMembers(context.eventHistory, () => ({ member: wiring.member, network }))
     const network: RaftNetwork = createNetwork(config, env, data, dial, tracing, {
       origin: dataDir.origin,
+      history,
+      historyClaim: () => history.claim,
       hasServed: (id) => wiring.member.cluster.servedVoters.has(id),
       onOtherOrigin: (...met) => wiring.#onOtherOrigin(...met),
       ...olderMembers.networkHooks,
@@ -164,7 +167,7 @@ export class MemberWiring {
     const wiring: MemberWiring = new MemberWiring(
       context,
       data,
-      { choice, login, network, versionMark, tickets, keptDatabase, olderMembers },
+      { choice, login, network, history, versionMark, tickets, keptDatabase, olderMembers },
       owner,
     )
     return wiring
@@ -176,7 +179,10 @@ export class MemberWiring {
 
   get links(): LinksBody {
     const { config, dataDir } = this.#context
-    return linksPage(this.member, this.#opened.network, config.flags['quorate-leader-priority'], dataDir.origin)
+    return linksPage(this.member, this.#opened.network, config.flags['quorate-leader-priority'], {
+      origin: dataDir.origin,
+      history: this.#opened.history.claim,
+    })
   }
 
   /** The member's current problems. Unauthenticated callers can request them, so this runs no new checks. */
@@ -221,6 +227,7 @@ export class MemberWiring {
     this.#connect(this.#servePeerPort())
     await choice.openMember(member)
     this.#opened.olderMembers.onStarted()
+    await untilAborted(env.signal, this.#opened.history.settle())
     if (keptDatabase !== undefined && !member.isClosing) await untilAborted(env.signal, keptDatabase.firstFile())
   }
 
@@ -244,13 +251,14 @@ export class MemberWiring {
       createPeerHandler({
         ...peerEndpoints(member, config.requestTimeoutMs, env.logger, choice.pages),
         origin: dataDir.origin,
+        history: () => this.#opened.history.name,
       }),
     )
     const queries = peerQueryService(member, resources.use(this.backups))
     env.peers?.answer(member.id, queries)
     const servers = createPeerServers(
       env,
-      [...network.services, guardedPeerQueries(member, queries, dataDir.origin)],
+      [...network.services, guardedPeerQueries(member, queries, dataDir.origin, this.#opened.history)],
       http,
     )
     ports.peer.serve(servers)
@@ -284,55 +292,55 @@ export class MemberWiring {
   }
 
   #receiver(): PeerReceiver<raftpb.Message> {
-    const { config, env, dial, resources } = this.#context
+    const { env, resources } = this.#context
     const { member } = this
     const receiver = peerReceiverFor(member)
-    // Skip the check for a lost disk in an in-process cluster, which has neither handshakes nor peer ports.
+    // Skip the checks in an in-process cluster, which has neither handshakes nor peer ports.
     if (env.peers !== undefined) return receiver
-    const httpGet = peerHttpGetter(config, env, dial)
-    const urlsOf = (id: MemberId): readonly string[] =>
-      member.state.membership.get(id)?.peerUrls ??
-      this.#data.openedLog.remotes.find((remote) => remote.id === id)?.urls ??
-      otherPeerUrls([], config)
     const check = (this.#lostDisk = new LostDiskCheck({
       self: member.id,
       log: member.cluster.blankLogTracker,
-      receiver,
+      receiver: this.#opened.history.guard(receiver),
       logger: env.logger,
-      membersAt: async (id) =>
-        (await fetchClusterWithId(hexId(member.clusterId), urlsOf(id), MEMBER_LIST_TIMEOUT_MS, httpGet))?.members,
+      membersAt: (id) => this.#membersAt(id),
       onLost: (error) => this.#end(error),
     }))
     resources.defer(() => check.close())
     return check.guard()
   }
 
+  async #membersAt(id: MemberId): Promise<readonly MemberRecord[] | undefined> {
+    const { config, env, dial } = this.#context
+    const { member } = this
+    const urls =
+      member.state.membership.get(id)?.peerUrls ??
+      this.#data.openedLog.remotes.find((remote) => remote.id === id)?.urls ??
+      otherPeerUrls([], config)
+    const httpGet = peerHttpGetter(config, env, dial)
+    return (await fetchClusterWithId(hexId(member.clusterId), urls, MEMBER_LIST_TIMEOUT_MS, httpGet))?.members
+  }
+
   /**
-   * Handles a peer whose cluster began from another state (origin). If this is an empty initial member and the peer was
-   * restored, this member exits before it can elect a leader with other empty members.
+   * Handles a peer whose data has another origin. If this is an empty initial member and the peer was restored, this
+   * member exits before it can elect a leader with other empty members.
    */
-  #onOtherOrigin(id: MemberId, origin: Origin, hasServed: boolean): void {
+  #onOtherOrigin(id: MemberId, other: PeerOrigin, hasServed: boolean): void {
+    this.#opened.history.onOtherOrigin(id, other)
     const isJoining = this.#data.openedLog.recovered.hardState.commit === 0
     if (this.#context.dataDir.origin !== 'empty' || isJoining) return
-    if (id !== this.member.id && this.#hasAlwaysBeenAlone()) return this.#stayDown()
-    const text = `different origins: this member began empty, but member ${hexId(id)} ${originText(origin)}; ${ORIGIN_REMEDY}`
+    const text = `different origins: this member began empty, but member ${hexId(id)} ${originText(other.origin, other.history)}; ${ORIGIN_REMEDY}`
     this.#lostDisk?.endIfBlank(hasServed ? new DiskLost(this.member.id, id) : new Error(text))
   }
 
-  #hasAlwaysBeenAlone(): boolean {
-    const { membership } = this.member.state
-    if (this.#owner.isServing) return membership.members().length === 1 && membership.removedIds().length === 0
-    // During the start, the member list may not be fully replayed. Use the log: a new one has an entry for each member.
-    return this.#context.dataDir.wasBlank && this.#data.openedLog.recovered.hardState.commit === 1
-  }
-
-  #stayDown(): void {
-    if (this.#staysDown || this.#owner.isClosing) return
-    this.#staysDown = true
+  async #stayDown(): Promise<void> {
+    if (this.#owner.isClosing) return
     const { config, env } = this.#context
-    void recordOtherOrigin(env.fs, config.memberDir)
-      .catch((error: unknown) => env.logger.error('failed to record that this member must stay down', { error }))
-      .finally(() => env.onFatal(otherOriginRefusal(config.memberDir)))
+    await recordOtherOrigin(env.fs, config.memberDir).catch((error: unknown) =>
+      env.logger.error('failed to record that this member must stay down', { error }),
+    )
+    env.onFatal(otherOriginRefusal(config.memberDir))
+    // The process may take a moment to exit, and must not begin to serve meanwhile.
+    void this.#owner.close()
   }
 
   #createMember(applyWatch: ApplyTimer): Member {
@@ -402,6 +410,7 @@ export class MemberWiring {
       beganEmpty: dataDir.origin === 'empty',
       login,
       versionMark,
+      historyStorage: dataDir.history,
       keptDatabase,
       clusterFacts: choice.known,
       hasLostFiles: async () => this.#missingFiles?.hasAny() ?? false,

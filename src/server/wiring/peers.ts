@@ -18,7 +18,9 @@ import { errors, quoratepeer, type raftpb } from '../../proto/index.js'
 import {
   AcceptedTunnels,
   type GrpcServer,
+  type HistoryJudge,
   type LinkReport,
+  type PeerOrigin,
   type PeerDialTls,
   type PeerNetworkOptions,
   type RaftNetwork,
@@ -51,7 +53,7 @@ export function createNetwork(
   { openedLog, state }: { readonly openedLog: OpenedMemberLog; readonly state: Pick<LoadedState, 'membership'> },
   tls: PeerDialTls,
   tracing: Pick<Tracing, 'onTraced'> | undefined,
-  handshake: Pick<PeerNetworkOptions, 'hasServed' | 'origin' | 'onOtherOrigin'>,
+  handshake: Pick<PeerNetworkOptions, 'hasServed' | 'origin' | 'historyClaim' | 'history' | 'onOtherOrigin'>,
 ): RaftNetwork {
   const onTraced = tracing === undefined ? undefined : tracing.onTraced.bind(tracing)
   if (env.peers !== undefined) return env.peers.connect(openedLog.memberId, onTraced)
@@ -128,7 +130,7 @@ export interface LinksBody {
     /** Whether the other member has dialled this one. */
     readonly dialsUs: boolean
   })[]
-  /** A message for each peer whose cluster began from another state (origin), as seen in their last handshake. */
+  /** A message for each peer whose data has another origin, as seen in their last handshake. */
   readonly originMismatches?: readonly string[]
   /** The lower version that this member reports to keep the cluster compatible with etcd members, if it does. */
   readonly heldVersion?: string
@@ -154,7 +156,7 @@ export function linksPage(
   member: Member,
   { linkInspector }: RaftNetwork,
   leaderPriority: number,
-  origin: Origin,
+  own: PeerOrigin,
 ): LinksBody {
   const { reportedVersion } = member.cluster
   const { witness } = member
@@ -164,8 +166,9 @@ export function linksPage(
     return tunnelError === '' ? link : { ...link, tunnelError }
   })
   const nameOf = (id: MemberId): string => member.state.membership.get(id)?.name || hexId(id)
+  const textOf = ({ origin, history }: PeerOrigin): string => originText(origin, history)
   const originMismatches = (linkInspector?.links() ?? []).flatMap(({ id, otherOrigin }) =>
-    otherOrigin ? [`${nameOf(member.id)} ${originText(origin)}, but ${nameOf(id)} ${originText(otherOrigin)}`] : [],
+    otherOrigin ? [`${nameOf(member.id)} ${textOf(own)}, but ${nameOf(id)} ${textOf(otherOrigin)}`] : [],
   )
   return {
     ...(links !== undefined && { links }),
@@ -196,11 +199,12 @@ export const peerReceiverFor = (member: Member): PeerReceiver<raftpb.Message> =>
 })
 
 /** Wraps the peer query service, so that it refuses removed members, and those of another cluster or origin. */
-export const guardedPeerQueries = (member: Member, queries: Service, origin: Origin): Service =>
+export const guardedPeerQueries = (member: Member, queries: Service, origin: Origin, history: HistoryJudge): Service =>
   guardedQueries(queries, {
     memberId: member.id,
     clusterId: member.clusterId,
     origin,
+    history,
     isRemoved: (id) => member.state.membership.isRemoved(id),
   })
 

@@ -63,6 +63,8 @@ const NO_ROOM = /not enough disk space: the step/
 /** Forcing fails while the bucket does, and the supervisor tries again. */
 const NO_WITNESS = /the witness cannot be taken/
 
+export const REFUSED_HISTORY = /^refused a member whose data has a different origin|^ignoring a member that has served/
+
 export interface RunOptions {
   /** Replaces parts of what the seed draws. */
   readonly scenario?: FixedScenario | undefined
@@ -120,6 +122,7 @@ export class World {
   readonly #adminClock = new ProcessClock(this.timeline)
   /** Faults that have taken effect, and wait for the checks. */
   readonly #effects = new Set<Tallied>()
+  #hasEndedLedger = false
   #disturbances = 0
   #recovery: Timer | undefined
   #lastId = 0
@@ -256,6 +259,7 @@ export class World {
   }
 
   endLedger(): void {
+    this.#hasEndedLedger = true
     this.callInBurst = undefined
     this.ledger.close(false)
   }
@@ -407,6 +411,9 @@ export class World {
   onLog(who: string, level: string, message: string, fields: LogFields): void {
     this.count(`log: ${message.replace(/\b[\da-f]*\d[\da-f]*\b/g, 'N')}`)
     const cause = fields['error'] ?? fields['reason']
+    // Only a runbook that ends the ledger leaves members of another history.
+    if (REFUSED_HISTORY.test(message) && !this.isScripted && !this.#hasEndedLedger)
+      this.violate('false refusal', `${who}: ${message}: ${textOf(cause)}`)
     const isEvent =
       level === 'error' ||
       /elected leader|(sending|applied) .*snapshot|repaired|rebuil(t|ding) this|alarm|joined|added member|removed member|the witness/.test(
