@@ -47,6 +47,7 @@ export {
 } from './requests/kinds.js'
 export { type SpanAttribute, hexLease, isReadOnly, isSerializable } from './requests/text.js'
 export { type AuditKind, methodKindOf } from './requests/methods.js'
+export { createdRevision } from './requests/watch-created.js'
 export { releaseWithTxnChecks } from './requests/older-etcd.js'
 export { decodeLogEntryRequest, readDeepRequest } from './requests/deep-txn.js'
 export * from './downgrade-json.js'

@@ -5,7 +5,7 @@
 
 import { NO_CLUSTER, RingQueue } from '../../base/index.js'
 import { type CallHeaders, Code, type Status, type StreamCall, type StreamHandler } from '../../env/index.js'
-import { errors, etcdserverpb, messageOf } from '../../proto/index.js'
+import { createdRevision, errors, etcdserverpb, messageOf } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
 import { headersOf } from './relay.js'
 import type { WatchCoalescer } from './watch-coalescer.js'
@@ -108,7 +108,7 @@ export class ProxyWatchCall implements StreamHandler<etcdserverpb.WatchRequest>,
       watcher.id = watchId === 0n ? this.#mintId() : watchId
       watcher.isCreated = true
       this.#watchers.set(watcher.id, watcher)
-      this.#send(watcher.id, response)
+      this.#send(watcher.id, this.#createdFor(watcher, response))
       if (this.#unreported.size > 0) this.#requestProgress(watcher)
     }
     this.#work()
@@ -144,6 +144,14 @@ export class ProxyWatchCall implements StreamHandler<etcdserverpb.WatchRequest>,
     if (response.compactRevision > 0) return
     this.#drop(watcher)
     this.#onReported(watcher)
+  }
+
+  /** Returns a member's `created` response with the header that this client needs. Other watchers may share it. */
+  #createdFor({ next, progressNotify }: ProxyWatcher, response: WatchResponse): WatchResponse {
+    const { header } = response
+    if (header === undefined) return response
+    const revision = createdRevision(this.#call.metadata, { startRevision: next, progressNotify }, header.revision)
+    return revision === header.revision ? response : { ...response, header: { ...header, revision } }
   }
 
   #isFull(): boolean {

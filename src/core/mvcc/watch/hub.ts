@@ -225,6 +225,7 @@ export class WatchHub {
       stream.refresh()
       offeredBytes += stream.offerReserve(backlog.reserveBytes - offeredBytes)
       stream.endIfStalled(nowMs)
+      if (stream.owesNotices) yield* stream.sendOwedNotices()
       if (stream.takeDue(nowMs)) yield* stream.sendNotices()
       if (this.#registry.cost.add(UNITS_PER_EVENT)) yield
     }

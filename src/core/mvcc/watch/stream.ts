@@ -7,13 +7,13 @@ import { type WatchMemoryWaiter, THROTTLED_RESPONSE_BYTES, type WatchMemory } fr
 import { UNITS_PER_EVENT } from './cost.js'
 import { CANCEL_REASON, validateWatchCreate, goErrorText, type WatchPermission, type WatchRecheck } from './create.js'
 import { emptyWatchResponseSize, splitEvents } from './fragments.js'
-import { type SharedWatchResponse, etcdserverpb } from '../../../proto/index.js'
+import { type SharedWatchResponse, createdRevision, etcdserverpb } from '../../../proto/index.js'
 import type { WatchRegistryView } from './watch-registry-view.js'
 import { type EventStream, Watcher, WatcherState } from './watcher.js'
 
 /** Receiver of a stream's responses. */
 export interface WatchSink {
-  /** The Watch call and its latest user, by which reports on lagging watchers name the client. */
+  /** The Watch call and its latest user, which tell who the client is. */
   readonly owner?: { readonly call: ServerCall; readonly caller: Caller }
   /**
    * Queues a response, in order, and never drops it while the stream is open. It must not be modified, since streams
@@ -87,6 +87,8 @@ export class HubStream implements WatchMemoryWaiter, EventStream {
    * Watchers whose start revision was still in the future at the last check. They prevent answers to progress requests.
    */
   #early: Set<Watcher> | undefined
+  /** Watchers that are owed a progress notification as soon as they have caught up (`sendOwedNotices`). */
+  #owed: Set<Watcher> | undefined
   #nextId = 0n
   #nextProgressMs: number
   /** Number of progress requests that are neither answered nor dropped yet. */
@@ -160,7 +162,7 @@ export class HubStream implements WatchMemoryWaiter, EventStream {
 
   /**
    * Creates a watcher, and sends a `created` response; after a refusal, that is also marked `canceled`. Its header has
-   * the current revision. With `start_revision` 0, the watcher gets exactly the events after that revision.
+   * the `createdRevision`. With `start_revision` 0, the watcher gets exactly the events after that revision.
    */
   create(request: etcdserverpb.WatchCreateRequest, user?: string, permission?: WatchPermission): void {
     if (this.#closed) return
@@ -189,7 +191,9 @@ export class HubStream implements WatchMemoryWaiter, EventStream {
     watcher.permissionEpoch = this.#host.permissionEpoch
     this.#watchers.set(id, watcher)
     if (startRevision > revision) (this.#early ??= new Set()).add(watcher)
-    const response = this.#response(id, revision)
+    const told = createdRevision(this.sink.owner?.call.metadata, request, revision)
+    if (told < revision && request.progressNotify) (this.#owed ??= new Set()).add(watcher)
+    const response = this.#response(id, told)
     response.created = true
     this.#sendControl(response)
     // Sending may have closed the stream.
@@ -222,6 +226,7 @@ export class HubStream implements WatchMemoryWaiter, EventStream {
   #remove(watcher: Watcher, reason: string): etcdserverpb.WatchResponse {
     this.#watchers.delete(watcher.id)
     this.#early?.delete(watcher)
+    this.#owed?.delete(watcher)
     this.#host.unregister(watcher)
     const response = this.#response(watcher.id, this.#host.revision)
     response.canceled = true
@@ -351,11 +356,25 @@ export class HubStream implements WatchMemoryWaiter, EventStream {
 
   *sendNotices(): Steps<void> {
     for (const watcher of this.#watchers.values()) {
-      const revision = this.#host.sentRevision
-      const isCovered = watcher.state === WatcherState.synced && watcher.startRevision <= revision
-      const isDue = watcher.progressNotify && !watcher.gotEvents && isCovered && this.#mayTellProgress()
+      const isDue = this.#maybeNotify(watcher)
       watcher.gotEvents = false
-      if (isDue) this.#send(this.#response(watcher.id, revision))
+      if (this.#host.cost.add(isDue ? 1 : UNITS_PER_EVENT)) yield
+    }
+  }
+
+  get owesNotices(): boolean {
+    return this.#owed !== undefined && this.#owed.size > 0
+  }
+
+  /**
+   * Tells the current revision to watchers whose `created` had an older one, and that have caught up without events.
+   * Otherwise a client that reconnects more often than the periodic notifications come would never advance on a quiet
+   * key, and would run into a compaction.
+   */
+  *sendOwedNotices(): Steps<void> {
+    for (const watcher of this.#owed ?? []) {
+      const isDue = this.#maybeNotify(watcher)
+      if (isDue || watcher.gotEvents || watcher.state === WatcherState.compacted) this.#owed!.delete(watcher)
       if (this.#host.cost.add(isDue ? 1 : UNITS_PER_EVENT)) yield
     }
   }
@@ -468,6 +487,15 @@ export class HubStream implements WatchMemoryWaiter, EventStream {
       this.#passing = undefined
     }
     return heldBytes > THROTTLED_RESPONSE_BYTES && backlog.isFull
+  }
+
+  /** Sends a progress notification if the watcher wants one, is up to date and got no events. Returns whether it did. */
+  #maybeNotify(watcher: Watcher): boolean {
+    const revision = this.#host.sentRevision
+    const isCovered = watcher.state === WatcherState.synced && watcher.startRevision <= revision
+    const isDue = watcher.progressNotify && !watcher.gotEvents && isCovered && this.#mayTellProgress()
+    if (isDue) this.#send(this.#response(watcher.id, revision))
+    return isDue
   }
 
   /** Reports whether a progress notice for the synced watchers may be sent now. */
