@@ -53,7 +53,10 @@ export function createNetwork(
   { openedLog, state }: { readonly openedLog: OpenedMemberLog; readonly state: Pick<LoadedState, 'membership'> },
   tls: PeerDialTls,
   tracing: Pick<Tracing, 'onTraced'> | undefined,
-  handshake: Pick<PeerNetworkOptions, 'hasServed' | 'origin' | 'historyClaim' | 'history' | 'onOtherOrigin'>,
+  handshake: Pick<
+    PeerNetworkOptions,
+    'hasServed' | 'origin' | 'historyClaim' | 'history' | 'onOtherOrigin' | 'onOlderRelease'
+  >,
 ): RaftNetwork {
   const onTraced = tracing === undefined ? undefined : tracing.onTraced.bind(tracing)
   if (env.peers !== undefined) return env.peers.connect(openedLog.memberId, onTraced)

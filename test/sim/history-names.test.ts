@@ -1,0 +1,90 @@
+// Single scenes about the name of a history. histories.test.ts draws the common ones.
+//
+// Runs: computing
+import assert from 'node:assert/strict'
+import { etcdserverpb, messageOf } from '#src/proto/index.js'
+import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.js'
+import { HistoryCheck } from '#src/server/bootstrap/history-check.js'
+import { MAINTENANCE } from './server/client.js'
+import { WAL_DIR } from './server/disks.js'
+import type { Machine } from './server/machine.js'
+import { patch } from './server/patch.js'
+import { BASE_FLAGS } from './server/scenario.js'
+import { type Script, play } from './server/stage.js'
+
+const nameOf = ({ member }: Machine) => member?.cluster.history.name
+
+const outlastsPowerLoss: Script = async (stage) => {
+  const { timeline } = stage.world
+  const machine = stage.newMachine()
+  const restore = patch(DiskDataDir, 'open', (open) => async (...args) => {
+    const dataDir = await open.apply(DiskDataDir, args)
+    dataDir.history.save = () => new Promise(() => undefined)
+    return dataDir
+  })
+  machine.start(stage.flags('new'))
+  await stage.until('a name', () => nameOf(machine) !== undefined).finally(restore)
+  const name = nameOf(machine)
+  await timeline.sleep(3000)
+  machine.cutPower(0)
+  await stage.put(machine, 'k')
+  assert.equal(nameOf(machine), name)
+}
+
+const refusesOtherLog: Script = async (stage) => {
+  const [machine] = (await stage.bootstrapOnce(1)) as [Machine]
+  await stage.put(machine, 'first')
+  await machine.stop()
+  const first = machine.disks
+  machine.wipe()
+  await stage.serve(machine)
+  for (let i = 0; i < 5; i++) await stage.put(machine, 'second')
+  await machine.stop()
+  const second = machine.disks
+  machine.disks = await first.copy()
+  await machine.disks.log.removeTree(WAL_DIR)
+  await machine.disks.takeLog(second)
+  machine.startOnce()
+  assert.match(
+    await stage.exit(machine),
+    /different origins: \S+store began on .*, but \S+ began on .*Nothing was changed/,
+  )
+}
+
+/** The leader makes no claim, like etcd, and has first served while the returning member was away. */
+const hearsUnknownLeader: Script = async (stage) => {
+  const [away, second, late] = [stage.newMachine(), stage.newMachine(), stage.newMachine()]
+  await Promise.all([away, second].map((machine) => stage.serve(machine, stage.flags('new'))))
+  await away.stop()
+  await stage.serve(late, stage.flags('new'))
+  const targetId = late.process!.server.memberId!
+  const transfer = messageOf(etcdserverpb.MoveLeaderRequest, { targetId })
+  await stage.retry(stage.world.leader!, MAINTENANCE.moveLeader, transfer)
+  await stage.put(late, 'k')
+  const restore = patch(
+    HistoryCheck.prototype,
+    'onAccepted',
+    (original) =>
+      function (this: HistoryCheck, from, claim) {
+        original.call(this, from, from === targetId ? '' : claim)
+      },
+  )
+  await stage.serve(away).finally(restore)
+  assert.equal(await stage.count(away, 'k'), 1)
+  assert.equal(stage.world.leader, late)
+  assert.doesNotMatch(away.log, /ignoring a member/)
+}
+
+const results = {
+  'no snapshot cuts the naming entry off before the name is stored': await play(outlastsPowerLoss, {
+    flags: [...BASE_FLAGS, '--snapshot-count=2'],
+  }),
+  'a store refuses the log of another bootstrap with the same flags': await play(refusesOtherLog, {
+    log: 'own directory',
+  }),
+  'a member that lags hears a leader of which only a third member knows': await play(hearsUnknownLeader),
+}
+
+// Loaded last, as in server.test.ts.
+const { default: t } = await import('tap')
+for (const [name, failures] of Object.entries(results)) t.same(failures, [], name)
