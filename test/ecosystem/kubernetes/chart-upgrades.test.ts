@@ -16,6 +16,8 @@ import { ApiServer } from './api-server.js'
 
 /** Commit of chart 0.1.0, whose secrets have no policy, and one of a chart that adds it. */
 const [FIRST_CHART, RESCUING_CHART] = ['235b9f2', '4f8bb63']
+/** Commit of chart 0.2.0, whose pods lack the label `quorate/cluster`. */
+const UNLABELLED_CHART = '4626e09'
 const SECURE = { auth: { rbac: { create: true }, client: { secureTransport: true }, peer: { secureTransport: true } } }
 
 interface StatefulSet {
@@ -231,6 +233,18 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
     must('uninstall etcd')
     t.same(await secrets(), before)
   })
+
+  await t.test(
+    'refuses pods that its Services would not select',
+    { skip: cannotBuild(UNLABELLED_CHART) },
+    async (t) => {
+      const { must, refuses } = await namespace(t, 'unlabelled')
+      must(`install etcd ${unpackChart(UNLABELLED_CHART, workbench.directory())}`)
+      refuses(upgrade, /lack the label quorate\/cluster.*Upgrade to chart 0\.11\.0 first/)
+      must(`upgrade etcd ${unpackChart(RESCUING_CHART, workbench.directory())} --reuse-values`)
+      must(upgrade)
+    },
+  )
 
   const skip = cannotBuild(FIRST_CHART) || cannotBuild(RESCUING_CHART)
   await t.test(

@@ -5,7 +5,12 @@
 {{- /* Chart 0.1.0 gave its secrets no policy, and no template names them now. Its StatefulSet lacks quorate/chart. */}}
 {{- $annotations := (.quorate.live.metadata).annotations | default dict }}
 {{- if and (eq (get $annotations "meta.helm.sh/release-name") .Release.Name) (not (hasKey $annotations "quorate/chart")) }}
-{{- fail "this release has chart 0.1.0 or another project's chart, and Helm would delete its secrets, such as the CA and the password of root. From chart 0.1.0, upgrade to chart 0.11.0 first" }}
+{{- fail "this release has chart 0.1.0 or another project's chart, and Helm would delete its secrets, such as the CA and the password of root. From chart 0.1.0, upgrade to chart 0.11.0 first. From another chart, install this one under a new name" }}
+{{- end }}
+{{- with .quorate.live.spec }}
+{{- if and .replicas (not (hasKey (.template.metadata.labels | default dict) "quorate/cluster")) }}
+{{- fail "the running pods lack the label quorate/cluster, so the Services would drop all of them at once. Upgrade to chart 0.11.0 first, and wait until all pods are replaced" }}
+{{- end }}
 {{- end }}
 {{- if gt (len $name) 52 }}
 {{- fail (printf "the name %s is longer than the 52 characters that a StatefulSet may have: set fullnameOverride" $name) }}
