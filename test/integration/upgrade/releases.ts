@@ -18,7 +18,7 @@ export interface StoredValues {
   readonly authStore?: { readonly users: readonly string[]; readonly roles: readonly string[] }
 }
 
-export interface Release {
+interface Release {
   readonly commit: string
   /** Version of the data directory's format. */
   readonly dataVersion: number
