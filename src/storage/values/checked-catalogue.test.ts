@@ -2,7 +2,7 @@ import t from 'tap'
 import { type SeededRandom, seededRandom, seedsToRun } from '#support/base.js'
 import { MemoryBackend } from '#support/core/mvcc.js'
 import { HandClock } from '#support/env.js'
-import { rejects } from '#support/match.js'
+import { rejects, throws } from '#support/match.js'
 import { EMPTY_BYTES } from '../../base/index.js'
 import { type Backend, type BackendRow, BUCKETS, type RowSource, StoreFileCorrupt } from '../../env/index.js'
 import { SEALED_STORE_KEY } from '../encrypted-directory.js'
@@ -105,7 +105,7 @@ t.test('each way of reading reports a corrupt row, or leaves it out if asked to'
   await strict.write(rows)
   await stored.write([{ ...rows[0]!, value: stored.get('lease', Buffer.of(2)) }])
   const error = new StoreFileCorrupt('store', 'the row 01 of the bucket lease is corrupt')
-  t.throws(() => strict.get('lease', Buffer.of(1)), error)
+  throws(t, () => strict.get('lease', Buffer.of(1)), error)
   for (const source of [strict, strict.view()]) await rejects(t, rowsOf(source, VERSION_KEY), error)
   t.same(seen, ['lease', 'lease', 'lease'])
   t.same(await rowsOf(await open(stored, { onCorruption: () => 'skip' }), VERSION_KEY), [rows[1]])

@@ -8,7 +8,7 @@ import t from 'tap'
 import { EMPTY_BYTES } from '#src/base/index.js'
 import { BUCKETS } from '#src/env/index.js'
 import { isLevelFile, openLevelCopy } from '#src/storage/leveldb/index.js'
-import { matches } from '#support/match.js'
+import { matches, rejects } from '#support/match.js'
 import { linkNamed } from '../../support/own-etcdctl.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { Workbench } from '../../support/workbench.js'
@@ -54,9 +54,9 @@ for (const isEncrypted of [false, true]) {
     t.match(member.log, /upgraded the store/)
     await member.terminate()
     const before = await contentOf(dataDir)
-    await t.rejects(member.start({ mainPath: released }), REFUSAL)
+    await rejects(t, member.start({ mainPath: released }), REFUSAL)
     const { stdout, stderr } = await run('verify', [process.execPath, released])
-    t.match(stdout + stderr, REFUSAL)
+    matches(t, stdout + stderr, REFUSAL)
     t.same(await contentOf(dataDir), before)
 
     await member.start({ mainPath: undefined })
