@@ -60,7 +60,8 @@ export interface Archives {
   /**
    * Writes the archive's state to a snapshot file at `path`, and returns the archived revision. By default, the file gets
    * a higher revision than any that clients can have seen. Before anything is written, `checkEnd` is called with the
-   * time up to which the archive is complete, and may throw.
+   * time up to which the archive is complete, and may throw. If the state would be a guess, it writes nothing, and returns
+   * the reason with its remedy.
    * @throws Error if a part that it needs is missing or corrupt
    */
   saveState(
@@ -70,7 +71,7 @@ export interface Archives {
     path: string,
     env: Pick<ServerEnvironment, 'fs' | 'logger'>,
     checkEnd: (endMs: number) => void,
-  ): Promise<number>
+  ): Promise<number | { readonly refusal: string }>
   /**
    * Tells whether a cluster was restored from the archive under this --quorate-restore-id.
    * @throws Error if the files cannot be listed

@@ -1,5 +1,5 @@
 // Finds corruption at the end of an archive. In the middle, a restore notices corruption as missing revisions. At the
-// end, the archive would just seem to stop earlier, and changes would be lost without a warning.
+// end, the archive would just seem to stop earlier, and changes would be lost unnoticed.
 
 import type { Archive } from './archive.js'
 import type { LogScan } from './log-scan.js'
@@ -14,9 +14,9 @@ interface Scanned {
  * Describes a corrupt log after which the newest changes may be missing; undefined if there is none. A last record that
  * is incomplete, as a killed archiver leaves it, is not corrupt.
  */
-export const findCorruptTail = async (archive: Archive): Promise<string | undefined> => {
+export const findCorruptTail = async (archive: Archive, timelines = archive.timelines): Promise<string | undefined> => {
   const logs: ArchiveLog[] = []
-  for (const timeline of archive.timelines) {
+  for (const timeline of timelines) {
     // Skip timelines whose encryption key is missing. If such a timeline is the newest, the restore fails anyway.
     if ((await archive.reachOf(timeline)).refusal === undefined) logs.push(...archive.logsUntil(timeline, Infinity))
   }

@@ -2,11 +2,10 @@
 // rose. The changes of a pause are all in the archive, but with the time at which an archiver fetched them. So a
 // restore to a time within a pause has the state of its beginning.
 
-import { KeyRefused, type Logger } from '../../env/index.js'
+import { KeyRefused } from '../../env/index.js'
 import { type Archive, logsByWriter } from './archive.js'
 import { type RevisionAtTime, RECORD_INTERVAL_MAX_MS, type CoveredPeriod } from './log-scan.js'
 import type { ArchiveLog, Timeline } from './names.js'
-import { isoTime, type RecoveryTarget } from './point-in-time.js'
 
 /** Interval `(fromMs, toMs)` in which the cluster changed while no archiver followed it. */
 export interface ArchiverPause {
@@ -59,20 +58,16 @@ export const effectiveRestoreTime = async (
   return pause?.fromMs ?? (timeMs > endMs + RECORD_INTERVAL_MAX_MS ? endMs : undefined)
 }
 
-/** Warns if a restore to `target` has the state of an earlier time. */
-export const warnIfInexact = async (
-  archive: Archive,
-  timeline: Timeline,
-  target: RecoveryTarget,
-  logger: Pick<Logger, 'warn'>,
-): Promise<void> => {
-  if (target.kind !== 'time') return
-  const exactMs = await effectiveRestoreTime(archive, timeline, target.timeMs)
-  if (exactMs === undefined) return
-  logger.warn('no archiver followed the cluster at the requested time: the state is older, and may lack changes', {
-    'state-of': isoTime(exactMs),
-    'may-lack-changes-until': isoTime(target.timeMs),
-  })
+/**
+ * Returns the last time at which an archiver knew the timeline's state, not before its first snapshot. Other records may
+ * be later, such as the start of a watch.
+ */
+export const followedUntilMs = async (archive: Archive, timeline: Timeline): Promise<number> => {
+  let untilMs = timeline.fulls[0]?.timeMs ?? 0
+  for (const log of archive.logsUntil(timeline, Infinity)) {
+    untilMs = Math.max(untilMs, (await stretchesOf(archive, log))?.at(-1)?.last.timeMs ?? 0)
+  }
+  return untilMs
 }
 
 /** Merges the periods that the archivers covered, and returns the pauses between them since the first snapshot. */

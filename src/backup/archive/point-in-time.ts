@@ -186,7 +186,11 @@ const logsAround = (archive: Archive, timeline: Timeline, full: FullSnapshotFile
     return next === undefined ? wanted : [...wanted, next]
   })
 
-const chooseTimeline = async (
+/**
+ * Returns the timeline that most likely has the target. `chooseSpan` checks that choice.
+ * @throws NotInArchive
+ */
+export const chooseTimeline = async (
   archive: Archive,
   target: RecoveryTarget,
   timelineId: string | undefined,
@@ -225,7 +229,7 @@ const rangeOf = ({ timeline, revision, timeMs }: { timeline: Timeline; revision:
 
 export const isoTime = (timeMs: number): string => new Date(timeMs).toISOString()
 
-const revisionOf = async (archive: Archive, timeline: Timeline, target: RecoveryTarget): Promise<number> => {
+export const revisionOf = async (archive: Archive, timeline: Timeline, target: RecoveryTarget): Promise<number> => {
   if (target.kind === 'revision') return target.revision
   if (target.kind === 'newest') return (await archive.endOf(timeline)).revision
   let revision = 0

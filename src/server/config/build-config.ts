@@ -99,6 +99,7 @@ export const buildConfig = (parts: ConfigParts, lines: DeferredLogLine[]): Serve
     witnessUrl: settings.get('quorate-witness'),
     restoreFrom: settings.get('quorate-restore-from'),
     restoreToTimeMs: restoreTo.ok ? restoreTo.value : undefined,
+    isRestoreTimeEmpty: settings.isSet('quorate-restore-to-time') && settings.get('quorate-restore-to-time') === '',
     backendBatchIntervalMs: timerMs(settings.get('backend-batch-interval') || BACKEND_BATCH_INTERVAL_NS),
     backendBatchLimit: Math.max(1, settings.get('backend-batch-limit') || 10_000),
     quotaConfiguredBytes,

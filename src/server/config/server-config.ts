@@ -176,6 +176,8 @@ export interface ServerConfig {
   readonly witnessUrl: string
   /** Point in time to restore, in milliseconds since 1970; undefined for the newest state. */
   readonly restoreToTimeMs: number | undefined
+  /** The point in time is given, but empty, as from an unset shell variable. */
+  readonly isRestoreTimeEmpty: boolean
   /** Path of the key file; empty for no encryption at rest. */
   readonly encryptionKeys: string
   /** Maximum age of etcd's database `member/snap/db` before the member refreshes it; 0 if no such file is kept. */

@@ -43,6 +43,7 @@ const [FULL, LOG] = readdirSync(archivers.directory).sort() as [string, string]
 const [full, log] = [FULL, LOG].map((name) => readFileSync(join(archivers.directory, name))) as [Buffer, Buffer]
 const WHOLE = { [FULL]: full, [LOG]: log }
 const HALF_ZEROED = { ...WHOLE, [LOG]: Buffer.from(log).fill(0, log.length >> 1) }
+const END = new Date(Number(FULL.split('-')[2]) * 1000).toISOString()
 const RESTORED = new RegExp(`^read the newest state.*"revision":${WRITES + 1},`)
 
 interface Reading {
@@ -121,7 +122,7 @@ const cases = async (t: Test, fresh: () => string, put: (at: string, files: File
   t.match(await read(await made({ ...WHOLE, [LOG]: log.subarray(0, byte) })), /^read the newest/, 'the remedy works')
 
   const at = await made(WHOLE)
-  const time = new Date(Date.now() + HOUR_MS).toISOString()
+  const time = END
   const order = (id: string): Reading => ({
     flags: [`--quorate-restore-to-time=${time}`, `--quorate-restore-id=${id}`],
   })
@@ -220,7 +221,7 @@ t.test('a member records only an order that it carried out, and tries again afte
   t.same([readdirSync(from), readdirSync(config.memberDir)], [['order.restore.a'], ['order.restore.a']])
 })
 
-t.test('the list shows a pause, and both kinds of restore warn of a time within it', async (t) => {
+t.test('the list shows a pause, and both kinds of restore refuse a time within it', async (t) => {
   const from = workbench.directory()
   const endMs = Date.now() + 2 * HOUR_MS
   const [begin, asked, end] = [endMs - HOUR_MS, endMs - 1000, endMs].map((ms) => new Date(ms).toISOString())
@@ -228,19 +229,44 @@ t.test('the list shows a pause, and both kinds of restore warn of a time within 
   await putFiles(from, { ...WHOLE, [LOG]: Buffer.concat([log, seen, putRecord(WRITES + 2, endMs)]) })
   const listed = await quorateCommand(workbench, ['backup', 'list', '--from', from, '-w', 'json'])
   t.match(listed.stdout, containing(`"pauses":[{"from":"${begin}","to":"${end}"}]`))
-  const warning = new RegExp(`may lack changes.*"state-of": ?"${begin}".*"${asked}"`)
+  const why = `no archiver followed the cluster from ${begin} to ${asked}`
   const args = ['backup', 'restore', '--from', from, '--output', join(workbench.directory(), 'restored.db')]
-  matches(t, await quorateCommand(workbench, [...args, `--to-time=${asked}`]), { code: 0, stderr: warning })
-  const warnings: string[] = []
-  await read(from, { flags: [`--quorate-restore-to-time=${asked}`], logger: warningsTo(warnings) })
-  matches(t, warnings, [warning])
+  matches(t, await quorateCommand(workbench, [...args, `--to-time=${asked}`]), { code: 1, stderr: containing(why) })
+  const waiting = await read(from, { flags: [`--quorate-restore-to-time=${asked}`] })
+  t.match(waiting, new RegExp(`^waits: ${from}: ${why}`))
+  t.match(await read(from, { flags: remediesIn(waiting) }), new RegExp(`^read an earlier .*"revision":${WRITES + 1},`))
 })
 
-t.test('backup restore warns of a corrupt end', async (t) => {
-  const from = workbench.directory()
-  await putFiles(from, HALF_ZEROED)
-  const args = ['backup', 'restore', '--from', from, '--output', join(workbench.directory(), 'restored.db')]
-  matches(t, await quorateCommand(workbench, args), { code: 0, stderr: /is corrupt from byte/ })
+const remediesIn = (message: string): string[] => message.match(/--quorate-restore-to-time=\S+Z/g) ?? []
+
+t.test('waits for an empty time', async (t) => {
+  const flags = ['--quorate-restore-to-time=']
+  t.match(await read(archivers.directory, { flags }), /^waits: --quorate-restore-to-time is empty; .* remove it/)
+})
+
+t.test('waits if a new cluster has followed one with keys, and names a time for each', async (t) => {
+  const archive = new TestingArchive()
+  await archive.soundFull('0000000a', 2)
+  archive.log('0000000a', '00000001', 2, 6)
+  await archive.soundFull('0000000b', 1, timeOf(11))
+  archive.log('0000000b', '00000001', 1, 3, 10 * HOUR_MS)
+  const from = await directoryOf(archive)
+  const waiting = await read(from)
+  t.match(waiting, /^waits: .*0000000b, began anew/)
+  const outcomes = await Promise.all(remediesIn(waiting).map((flag) => read(from, { flags: [flag] })))
+  matches(t, outcomes, [/^read .*"revision":6,/, /^read .*"revision":3,/])
+})
+
+t.test('waits if two clusters share the archive, until the files of one are gone', async (t) => {
+  const archive = new TestingArchive()
+  for (const span of ['0000000a', '0000000b']) await archive.soundFull(span, 2)
+  archive.log('0000000a', '00000001', 2, 6)
+  archive.log('0000000b', '00000002', 2, 3)
+  archive.change('00000002', (log) => Buffer.concat([log, putRecord(4, timeOf(7), 'other')]))
+  const from = await directoryOf(archive)
+  t.match(await read(from), /^waits: .*0000000a and 0000000b overlap.* move all files/)
+  for (const name of readdirSync(from)) if (name.includes('0000000b')) rmSync(join(from, name))
+  t.match(await read(from), /^read the newest .*"revision":6,/)
 })
 
 const directoryOf = async (archive: TestingArchive): Promise<string> => {

@@ -1,5 +1,5 @@
-// What restores and `undelete` say about a state that may not be the expected one, and the forms of `backup list`.
-import { writeFileSync } from 'node:fs'
+// What restores and `undelete` do about a state that would be a guess, and the forms of `backup list`.
+import { readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { fullSnapshotName } from '#src/backup/archive/names.js'
@@ -37,34 +37,68 @@ const archiveOf = async (change?: Change): Promise<string> => {
 }
 
 const toSecond = (second: number): string => `--to-time=${new Date(at(second)).toISOString()}`
-const CASES: readonly (readonly [warning: string, target: string, change?: Change])[] = [
-  ['no archiver followed the cluster', toSecond(50)],
-  ['Nothing is known of the time', toSecond(500)],
-  ['corrupt snapshot', '--to-revision=4', (files) => files.append(fullSnapshotName(3, at(10), '0000000a'), snapshot)],
+const CASES: readonly (readonly [why: string, target: string, revisions: number[], change?: Change])[] = [
+  ['no archiver followed the cluster', toSecond(50), [3]],
+  ['no archiver followed the cluster', toSecond(500), [5]],
   [
-    'the end of the archive is corrupt',
+    'is corrupt from byte',
     toSecond(110),
+    [4],
     (files) => files.change('00000001', (log) => log.fill(0, log.length - 4)),
   ],
   [
-    'Span 0000000b also contains',
+    'seem to be of different histories',
     '--to-revision=2',
+    [2, 2],
     (files) => files.append(fullSnapshotName(2, at(-99), '0000000b'), snapshot),
   ],
 ]
 
-for (const [warning, target, change] of CASES) {
-  t.test(`undelete warns like a restore: ${warning}`, async (t) => {
-    const flags = [`--from=${await archiveOf(change)}`, target]
-    const { stdout, stderr } = await restore(...flags)
-    matches(t, stdout + stderr, containing(warning))
-    await client.delete('k')
-    for (const apply of [[], ['--apply']]) {
-      const expected = { code: 0, stdout: /^restore k /, stderr: containing(`Warning: ${warning}`) }
-      matches(t, await operator.attempt('undelete', 'k', ...flags, ...apply), expected)
-    }
+const remediesIn = (text: string): string[][] =>
+  (text.match(/--span=\w+( --to-revision=\d+)?/g) ?? []).map((flags) => flags.split(' '))
+
+for (const [why, target, revisions, change] of CASES) {
+  t.test(`a restore and undelete refuse, and the named flags work: ${why}, ${target}`, async (t) => {
+    const from = `--from=${await archiveOf(change)}`
+    const refused = { code: 1, stdout: '', stderr: containing(why) }
+    const parent = workbench.directory()
+    for (const output of [`--output=${parent}/restored.db`, `--data-dir=${parent}/data`])
+      matches(t, await quorateCommand(workbench, ['backup', 'restore', from, target, output]), refused)
+    t.same(readdirSync(parent), [])
+    const undeleted = await operator.attempt('undelete', 'k', from, target, '--apply')
+    matches(t, undeleted, refused)
+    t.equal(await client.get('k'), undefined)
+    const remedies = remediesIn(undeleted.stderr).map((flags) => (flags.length > 1 ? flags : [...flags, target]))
+    matches(
+      t,
+      await Promise.all(remedies.map((flags) => restore(from, ...flags))),
+      revisions.map((revision) => ({ code: 0, stdout: containing(`Restored revision ${revision}`), stderr: '' })),
+    )
+    matches(t, await operator.attempt('undelete', 'k', from, ...remedies[0]!), { code: 0, stdout: /^restore k / })
   })
 }
+
+t.test('undelete warns of a corrupt snapshot like a restore', async (t) => {
+  const from = await archiveOf((files) => files.append(fullSnapshotName(3, at(10), '0000000a'), snapshot))
+  const flags = [`--from=${from}`, '--to-revision=4']
+  matches(t, await restore(...flags), { code: 0, stderr: containing('corrupt snapshot') })
+  const expected = { code: 0, stdout: /^restore k /, stderr: containing('Warning: corrupt snapshot') }
+  matches(t, await operator.attempt('undelete', 'k', ...flags), expected)
+})
+
+t.test('a point in time from an unset variable is refused', async (t) => {
+  const args = ['backup', 'restore', `--from=${await archiveOf()}`, `--output=${workbench.directory()}/restored.db`]
+  for (const [flags, env] of [
+    [['--to-time='], {}],
+    [['--to-revision=0'], {}],
+    [[], { ETCDCTL_TO_TIME: '' }],
+  ] as const) {
+    const expected = { code: 128, stdout: '', stderr: /names no point in time; .* leave it out/ }
+    matches(t, await quorateCommand(workbench, [...args, ...flags], env), expected)
+  }
+  matches(t, await quorateCommand(workbench, [...args, '--to-time=', '--to-revision=3']), { code: 0 })
+  matches(t, await quorateCommand(workbench, args), { code: 0, stdout: /^Restored revision 5/ })
+})
 
 t.test('an exact time causes no warning', async (t) => {
   matches(t, await operator.attempt('undelete', 'k', `--from=${await archiveOf()}`, toSecond(105)), {
@@ -73,17 +107,16 @@ t.test('an exact time causes no warning', async (t) => {
   })
 })
 
-t.test('the restore of an empty state names the last span that was used', async (t) => {
+t.test('the restore of a cluster that began anew names the last span with keys', async (t) => {
   const from = await archiveOf((files) => {
     files.append(fullSnapshotName(1, at(200), '0000000b'), empty)
     files.append(fullSnapshotName(1, at(300), '0000000c'), empty)
   })
-  const advice = /has no keys.* --span 0000000a/
-  matches(t, await restore(`--from=${from}`), { code: 0, stderr: advice })
+  const { code, stderr } = await restore(`--from=${from}`)
+  t.equal(code, 1)
+  t.same(remediesIn(stderr), [['--span=0000000a'], ['--span=0000000c']])
   matches(t, await restore(`--from=${from}`, '--span=0000000a'), { code: 0, stdout: /^1 keys/m, stderr: '' })
-  const { log } = await workbench.start('quorate', { flags: [`--quorate-restore-from=${from}`] })
-  matches(t, log, advice)
-  t.match(log, /"authentication":"off"/)
+  matches(t, await restore(`--from=${from}`, '--span=0000000c'), { code: 0, stdout: /^0 keys/m, stderr: '' })
 })
 
 t.test('backup list labels its columns on a terminal, unless a format is given', async (t) => {

@@ -6,7 +6,7 @@ import { Archive, logsByWriter } from '../archive.js'
 import { RECORD_INTERVAL_MAX_MS } from '../log-scan.js'
 import { type ArchiveLog, NAME_TIME_RESOLUTION_MS, startMsOf, type Timeline } from '../names.js'
 import { verifyFullSnapshot } from '../restore.js'
-import { haveSameHistory } from './same-history.js'
+import { haveSameHistory } from '../same-history.js'
 import { stoppableSource } from '../stoppable-source.js'
 import type { ArchiveStore } from '../store.js'
 

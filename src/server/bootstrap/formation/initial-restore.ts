@@ -106,6 +106,9 @@ export class InitialRestore {
     const { clock } = this.#env
     const { eventHistory } = this.#parts
     const { restoreFrom: from, restoreToTimeMs } = this.#config
+    if (this.#config.isRestoreTimeEmpty) {
+      throw new ArchiveRefused('--quorate-restore-to-time is empty; give it a time, or remove it for the newest state')
+    }
     await this.#checkOrder()
     const content = await this.#contentOf()
     const stillUntilMs = clock.monotonicMs() + STILL_MS
@@ -125,6 +128,7 @@ export class InitialRestore {
         endMs = timeMs
         this.#checkAge(endMs, nowMs)
       })
+      if (typeof revision !== 'number') throw new ArchiveRefused(revision.refusal)
       const ageMs = Math.max(0, nowMs - endMs)
       if (ageMs > LIVE_AGE_MS) await this.#mustStay(content, stillUntilMs)
       this.#state = `revision ${revision} of an archive, SHA-256 ${await this.#digest()}`

@@ -6,11 +6,10 @@ import {
   Archive,
   type ArchiveStore,
   archiveNameIn,
-  findCorruptTail,
+  chooseSpan,
   openPointInTime,
   type RecoveryTarget,
   SealedStore,
-  warnIfInexact,
 } from '../../../backup/archive/index.js'
 import { withBumpedRevision, asSnapshotStream, saveSnapshot } from '../../../backup/snapshot/index.js'
 import { REVISION_BUMP } from '../../../base/index.js'
@@ -20,7 +19,7 @@ import { readEncryptionKeys } from '../common/encryption-keys.js'
 import { fileError } from '../common/file-error.js'
 import { revisionBumpPastArchive } from './bump.js'
 import { openArchive, withoutSlash } from './place.js'
-import { warnIfEmpty, warnOfCorruption } from './restore-warnings.js'
+import { warnOfCorruption } from './restore-warnings.js'
 
 /** Most unrelated files that the error for a location without an archive lists. */
 const NAMED_MAX = 3
@@ -46,26 +45,23 @@ export const archivesForBootstrap: Archives = {
     withStore(from, async (store) => {
       await checkNames(store)
       const archive = await Archive.open(new SealedStore(store, await readEncryptionKeys(keyFile)))
-      if (timeMs === undefined) await checkLastLog(archive)
       const target: RecoveryTarget = timeMs === undefined ? { kind: 'newest' } : { kind: 'time', timeMs }
+      const span = await chooseSpan(archive, target)
+      if (typeof span !== 'string') return { refusal: span.automatic }
       const corruptions: Error[] = []
       const bumpRevision = flags['quorate-bump-revision']
       const point = await openPointInTime({
         archive,
         target,
+        timeline: span,
         bumpRevision,
         onCorruption: (error) => void corruptions.push(error),
       })
       try {
         if (corruptions.length > 0 && !point.state.isAuthEnabled) throw loginMayBeLost(corruptions[0]!)
         corruptions.forEach(warnOfCorruption(logger))
-        // Corruption at the archive's end matters only if the target time reaches the last readable change.
-        const isEnd = timeMs !== undefined && point.revision === (await archive.reachOf(point.timeline)).revision
-        if (isEnd) await checkLastLog(archive)
         const { timeMs: endMs } = await archive.endOf(point.timeline)
         checkEnd(endMs)
-        await warnIfEmpty(archive, point, logger)
-        await warnIfInexact(archive, point.timeline, target, logger)
         for (const { id, fulls, logs } of timeMs === undefined ? archive.timelines : []) {
           if (fulls.length > 0 || logs.every(({ timeMs }) => timeMs < endMs)) continue
           logger.warn('later changes cannot be restored: their span has no full snapshot', { span: id })
@@ -112,13 +108,6 @@ const loginMayBeLost = (cause: Error): Error =>
       'copy, or move it out of the archive to restore a cluster that needs no login',
     { cause },
   )
-
-const checkLastLog = async (archive: Archive): Promise<void> => {
-  const lostEnd = await findCorruptTail(archive)
-  if (lostEnd !== undefined) {
-    throw new Error(`${lostEnd}; replace the file, or truncate it at that byte to restore without them`)
-  }
-}
 
 /**
  * Checks by the file names that the location holds a complete archive, or nothing. Unrelated files beside an archive

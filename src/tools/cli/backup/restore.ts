@@ -1,7 +1,7 @@
 import { dirname } from 'node:path'
 import {
   Archive,
-  listTimelines,
+  chooseSpan,
   type OpenPointInTime,
   openPointInTime,
   stoppableSource,
@@ -21,11 +21,11 @@ import { fileError, isDirectory } from '../common/file-error.js'
 import { interruptible } from '../common/interruption.js'
 import { BUMP_FLAGS, NEW_MEMBER_FLAGS, type NewMember, newMemberOf, revisionBumpOf } from '../common/new-member.js'
 import { ProgressLine } from '../common/progress.js'
-import { type Subcommand, badArguments, refuseArguments } from '../common/run.js'
+import { CommandFailed, type Subcommand, badArguments, refuseArguments } from '../common/run.js'
 import { FROM_FLAG, openArchiveToRead } from './place.js'
 import { parseRecoveryTarget } from './recovery-target.js'
 import { restoreSummaryText } from './restore-summary.js'
-import { warnAboutRestoredState, warnIfRevisionsReused, warnOfCorruption } from './restore-warnings.js'
+import { warnIfRevisionsReused, warnOfCorruption } from './restore-warnings.js'
 
 export const restore: Subcommand = {
   usage: '--from {archive} (--output {file} | --data-dir {output dir}) [--to-revision {n} | --to-time {time}] [flags]',
@@ -74,29 +74,27 @@ const restorePointInTime = async (
   const logger = openLogger({ level: 'warn', format: 'console', outputs: ['stderr'], rotation: undefined })
   const archive = await Archive.open(stoppableSource(await openArchiveToRead(flags), signal))
   const onCorruption = warnOfCorruption(logger)
-  const timeline = flags.text('span') || undefined
   const fs = nodeFileSystem()
   const progress = new ProgressLine()
   const show = (share: number): void => progress.show(`writing ${output || member!.dataDir}`, share)
   let point: OpenPointInTime | undefined
-  const open = async (): Promise<StoredState> => {
+  const open = async (timeline: string): Promise<StoredState> => {
     point = await openPointInTime({ archive, target, timeline, bumpRevision, onCorruption })
-    await warnAboutRestoredState(archive, point, target, logger)
     warnIfRevisionsReused(archive, point, logger)
     return withBumpedRevision(point.state, point.state.bumpRevision)
   }
   try {
+    const span = await chooseSpan(archive, target, flags.text('span') || undefined)
+    if (typeof span !== 'string') throw new CommandFailed(span.manual)
     if (member === undefined) {
-      const file = await planSnapshotFile((await open()).buckets)
+      const file = await planSnapshotFile((await open(span)).buckets)
       await outputSnapshot(fs, output, asSnapshotStream(file), show)
     } else {
       const onProgress = (_step: string, share: number): void => show(share)
-      await restoreState({ fs, clock: systemClock, logger, ...member, bumpRevision: 0, onProgress }, open)
+      await restoreState({ fs, clock: systemClock, logger, ...member, bumpRevision: 0, onProgress }, () => open(span))
     }
     progress.end()
-    // Only the summary needs the other spans, so an error in reading them must not fail the finished restore.
-    const timelines = await listTimelines(archive).catch(() => [])
-    process.stdout.write(restoreSummaryText(point!, target, timelines, output || member!.dataDir))
+    process.stdout.write(restoreSummaryText(point!, output || member!.dataDir))
   } catch (error) {
     throw fileError(error, output || member!.dataDir)
   } finally {

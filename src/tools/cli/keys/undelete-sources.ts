@@ -205,31 +205,27 @@ async function* archivedKeys(
   target: RecoveryTarget,
   notify: (line: string) => void,
 ): FormerKeys {
-  const { Archive, listTimelines, openPointInTime } = await import('../../../backup/archive/index.js')
+  const { Archive, chooseSpan, openPointInTime } = await import('../../../backup/archive/index.js')
   const { decodeRevisionRow } = await import('../../../storage/index.js')
   const { openArchiveToRead } = await import('../backup/place.js')
-  const { restoreCaveats } = await import('../backup/restore-summary.js')
-  const { warnAboutRestoredState, warnOfCorruption } = await import('../backup/restore-warnings.js')
+  const { warnOfCorruption } = await import('../backup/restore-warnings.js')
   const warn: WarningLogger['warn'] = (message, fields = {}) => {
     const details = Object.entries(fields).map(([name, value]) => `; ${name}: ${errorText(value)}`)
     notify(`Warning: ${message}${details.join('')}`)
   }
   const archive = await Archive.open(await openArchiveToRead(flags))
+  const span = await chooseSpan(archive, target, flags.text('span') || undefined)
+  if (typeof span !== 'string') throw new CommandFailed(span.manual)
   const point = await openPointInTime({
     archive,
     target,
-    timeline: flags.text('span') || undefined,
+    timeline: span,
     // Without history, the state has one row for each key.
     historyBytesMax: 0,
     bumpRevision: 0,
     onCorruption: warnOfCorruption({ warn }),
   })
   try {
-    // These checks read further files of the archive. If they fail, the keys can still be restored.
-    await warnAboutRestoredState(archive, point, target, { warn }).catch((error: unknown) =>
-      warn('cannot check whether the state lacks changes', { error }),
-    )
-    for (const line of restoreCaveats(point, target, await listTimelines(archive).catch(() => []))) warn(line)
     for await (const rows of point.state.buckets.find(({ name }) => name === 'key')!.rows()) {
       yield rows
         .map(decodeRevisionRow)
