@@ -109,6 +109,11 @@ export const errors = {
   /** etcd's table of errors lists RESOURCE_EXHAUSTED, but etcd 3.7 sends UNKNOWN; clients match on the text. */
   tooManyRequests: clientError(2, 'etcdserver: too many requests'),
   proposalDropped: clientError(2, 'raft proposal dropped'),
+  /** Differs: etcd sends any member's snapshot. Not UNAVAILABLE, which etcdctl would retry for ever. */
+  snapshotUnconfirmed: clientError(
+    9,
+    'etcdserver: this member may lack acknowledged writes; ask another, or use "quorate snapshot save --allow-stale"',
+  ),
 
   // Responses that were aborted while being sent. A write in such a request has still taken effect.
   // Differs: etcd builds each response in memory, and never aborts one.

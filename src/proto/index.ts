@@ -46,7 +46,7 @@ export {
   requestText,
 } from './requests/kinds.js'
 export { type SpanAttribute, hexLease, isReadOnly, isSerializable } from './requests/text.js'
-export { type AuditKind, methodKindOf } from './requests/methods.js'
+export { ALLOW_STALE, type AuditKind, methodKindOf } from './requests/methods.js'
 export { createdRevision } from './requests/watch-created.js'
 export { releaseWithTxnChecks } from './requests/older-etcd.js'
 export { decodeLogEntryRequest, readDeepRequest } from './requests/deep-txn.js'

@@ -8,8 +8,9 @@ import { matches } from '#support/match.js'
 
 const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
-const start = (blobs: (Uint8Array | Error)[], room = Infinity) => {
+const start = (blobs: (Uint8Array | Error)[], room = Infinity, barriers?: FakeMember['barriers']) => {
   const member = new FakeMember()
+  member.barriers = barriers
   member.blobs = blobs
   const call = new StreamProbe<etcdserverpb.SnapshotResponse>()
   call.room = room
@@ -39,6 +40,33 @@ t.test('refuses a snapshot without the permission', async (t) => {
   new SnapshotStream(member, call, MEMBER, () => t.fail('sent')).onMessage(new etcdserverpb.SnapshotRequest())
   await settled()
   t.same([call.sent, call.status], [[], errors.permissionDenied])
+})
+
+t.test('sends nothing before the read barrier, and checks the permission again after it', async (t) => {
+  for (const refusal of [undefined, errors.permissionDenied]) {
+    const { member, call } = start([bytes('a')], Infinity, [])
+    await settled()
+    t.equal(call.sent.length, 0)
+    member.refusal = refusal
+    member.barriers!.shift()!.onReady()
+    await settled()
+    t.same([call.sent.length, call.status], [refusal === undefined ? 1 : 0, refusal])
+  }
+})
+
+t.test('asks again after a change of the leader, and names the way out if no quorum answers', async (t) => {
+  const { leaderChanged, timeout, stopped, snapshotUnconfirmed } = errors
+  for (const [failures, status] of [
+    [[timeout], snapshotUnconfirmed],
+    [[leaderChanged, timeout], snapshotUnconfirmed],
+    [[leaderChanged, leaderChanged, leaderChanged], snapshotUnconfirmed],
+    [[stopped], stopped],
+  ] as const) {
+    const { member, call } = start([bytes('a')], Infinity, [])
+    for (const failure of failures) member.barriers!.shift()!.onFailed(failure)
+    await settled()
+    t.same([call.sent, call.status, member.barriers], [[], status, []])
+  }
 })
 
 t.test('each blob is a message without a header', async (t) => {

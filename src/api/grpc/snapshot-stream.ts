@@ -1,9 +1,13 @@
-// Maintenance.Snapshot: sends blobs as fast as the client reads them.
+// Maintenance.Snapshot: waits until the member has every acknowledged write, and then sends blobs as fast as the client
+// reads them. Without the wait, a backup job at a member that is cut off would save the same old state day after day.
 
-import type { Caller, CancelCause, StreamCall, StreamHandler } from '../../env/index.js'
+import type { Caller, CancelCause, Status, StreamCall, StreamHandler } from '../../env/index.js'
 import { type MemberApi, ClientSnapshotEnded } from '../../member/index.js'
-import { etcdserverpb } from '../../proto/index.js'
+import { ALLOW_STALE, errors, etcdserverpb } from '../../proto/index.js'
 import { unmappedError } from './error-catalogue.js'
+
+/** A change of the leader fails the read barrier. etcdctl would not ask again, so the member does. */
+const BARRIER_ATTEMPTS_MAX = 3
 
 export class SnapshotStream implements StreamHandler<etcdserverpb.SnapshotRequest> {
   readonly #member: MemberApi
@@ -22,8 +26,9 @@ export class SnapshotStream implements StreamHandler<etcdserverpb.SnapshotReques
 
   onMessage(request: etcdserverpb.SnapshotRequest, caller = this.#caller): void {
     const refusal = this.#member.check(request, caller)
-    if (refusal === undefined) void this.#send()
-    else this.#call.fail(refusal)
+    if (refusal !== undefined) this.#call.fail(refusal)
+    else if (this.#call.metadata.get(ALLOW_STALE) === 'true') void this.#send()
+    else this.#catchUp(request, caller, BARRIER_ATTEMPTS_MAX)
   }
 
   onHalfClose(): void {
@@ -37,6 +42,24 @@ export class SnapshotStream implements StreamHandler<etcdserverpb.SnapshotReques
 
   onDrain(): void {
     this.#onDrain?.()
+  }
+
+  #catchUp(request: etcdserverpb.SnapshotRequest, caller: Caller, attempts: number): void {
+    const onReady = (): void => {
+      if (this.#gone.signal.aborted) return
+      // The entries that were applied meanwhile may have revoked the permission.
+      const refusal = this.#member.check(request, caller)
+      if (refusal === undefined) void this.#send()
+      else this.#call.fail(refusal)
+    }
+    const onFailed = (status: Status): void => {
+      if (this.#gone.signal.aborted) return
+      if (status === errors.leaderChanged && attempts > 1) return this.#catchUp(request, caller, attempts - 1)
+      this.#call.fail(
+        status === errors.leaderChanged || status === errors.timeout ? errors.snapshotUnconfirmed : status,
+      )
+    }
+    this.#member.readBarrier({ onReady, onFailed })
   }
 
   /** Sends all blobs. Never rejects. */

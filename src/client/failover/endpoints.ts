@@ -7,7 +7,7 @@
 // All endpoints are dialed side by side, and the first connection wins, so a dead one delays nothing.
 
 import { parseEndpoint, untilAborted } from '../../base/index.js'
-import { methodKindOf } from '../../proto/index.js'
+import { errors, methodKindOf } from '../../proto/index.js'
 import { EtcdError } from '../api.js'
 import { type Link, type TypedMethod, NotSent, type ServiceName } from '../link/link.js'
 import { connectFailuresOf, withCause } from '../link/causes.js'
@@ -220,7 +220,9 @@ export class Endpoints {
   }
 
   #mayWorkElsewhere(error: unknown): boolean {
-    return passes(error, 'opening') || (etcdErrorMessage(error) === LEARNER_ERROR_MESSAGE && this.urls.length > 1)
+    const message = etcdErrorMessage(error)
+    const isOfThisMember = message === LEARNER_ERROR_MESSAGE || message === errors.snapshotUnconfirmed.message
+    return passes(error, 'opening') || (isOfThisMember && this.urls.length > 1)
   }
 
   /** Resolves with a link that has a connection, which is then the one in use. */

@@ -113,3 +113,6 @@ export function methodKindOf(service: string, method: string, request?: unknown)
   const row = Object.hasOwn(METHODS, method) ? METHODS[method as ClientMethod] : ADMIN
   return typeof row === 'function' ? row(request as never) : row
 }
+
+/** Header of a Snapshot call. With the value `true`, the member sends its state without asking a quorum. */
+export const ALLOW_STALE = 'quorate-allow-stale'

@@ -28,7 +28,7 @@ const NAMED_MAX = 3
 
 const REMEDIES = {
   readable:
-    'run `etcdctl snapshot save` before this member stops; then replace the member, or restore that snapshot if the others have no quorum',
+    'run `etcdctl snapshot save` before this member stops, or `quorate snapshot save --allow-stale` without a quorum; then replace the member, or restore that snapshot if the others have no quorum',
   unreadable: 'replace the member, or restore a backup if the others have no quorum',
 }
 

@@ -3,7 +3,7 @@ import { type Endpoints, NO_LEADER, etcdErrorMessage } from '../../client/index.
 import { STORE_DIRECTORIES } from '../../env/index.js'
 import { chownToDirectoryOwner, nodeFileSystem, nodeDirectories, systemClock } from '../../host/index.js'
 import { exportEtcdDatabaseIn, outputSnapshot } from '../../backup/snapshot/index.js'
-import { etcdserverpb } from '../../proto/index.js'
+import { ALLOW_STALE, etcdserverpb } from '../../proto/index.js'
 import { CONNECTION_FLAGS, openEndpoints, commandTimeoutMs } from './common/connection.js'
 import { ENCRYPTION_KEYS_FLAG } from './common/encryption-keys.js'
 import { type FlagValues, boolFlag, durationFlag, textFlag } from './common/flags.js'
@@ -15,13 +15,14 @@ import { GLOBAL_FLAGS, givenEndpoints, serversFromFlags } from './etcdctl/global
 import { salvage } from './snapshot-salvage.js'
 import { memberDirIn, memberPathFilter, walDirIn } from '../../storage/index.js'
 
-const MAY_BE_OLD =
-  'Warning: the snapshot may lack acknowledged writes, because no member with a leader could send one\n'
+const WITHOUT_LEADER =
+  'the member may lack acknowledged writes; ask another, or use "quorate snapshot save --allow-stale"'
 
 export const save: Subcommand = {
   usage: '{<filename> | --data-dir {dir} | <filename> --data-dir {dir} --salvage} [flags]',
   summary: 'Saves a snapshot of a running member, or of the data directory of a stopped one',
   details:
+    'The snapshot has every write that was acknowledged before the command began, unless you give --allow-stale.\n' +
     "With --data-dir alone, it writes etcd's database into that directory, so that etcd can take over the member.\n" +
     'With --salvage, it saves what is readable in a corrupt data directory, and lists what is lost.\n' +
     'A salvage exits with 2 if the listed values are lost, and with 3 if more may be lost.',
@@ -32,6 +33,7 @@ export const save: Subcommand = {
     ...CONNECTION_FLAGS,
     durationFlag('command-timeout', '0s', 'timeout of the whole command; 0 disables it'),
     durationFlag('keepalive-time', '2s', 'interval of keepalive pings'),
+    boolFlag('allow-stale', 'save the state of one member as it is, also without a quorum'),
     textFlag('data-dir', '', 'data directory of a stopped member'),
     textFlag('wal-dir', '', 'WAL directory of that member, if it is separate'),
     boolFlag('salvage', 'save what is readable in a corrupt --data-dir'),
@@ -49,46 +51,47 @@ export const save: Subcommand = {
       const message = `snapshot must be requested to one selected node, not multiple [${urls.join(' ')}]`
       throw new CommandFailed(`${message}; "quorate snapshot save" takes several`, Exit.interrupted)
     }
+    const allowsStale = flags.isOn('allow-stale')
+    // Otherwise a member that is cut off could be saved, although the others serve.
+    if (allowsStale && urls.length > 1) throw badArguments('--allow-stale saves one member: give only its endpoint')
     let endpoints: Endpoints | undefined
     try {
       endpoints = openEndpoints(urls, connection, Infinity)
-      const version = await download(endpoints, path, commandTimeoutMs(flags))
+      const version = await download(endpoints, path, commandTimeoutMs(flags), allowsStale)
       process.stdout.write(`Snapshot saved at ${path}\n`)
       if (version !== '') process.stdout.write(`Server version ${version}\n`)
     } catch (error) {
-      throw new CommandFailed(errorLineOf(error), Exit.interrupted)
+      const remedy = etcdErrorMessage(error) === NO_LEADER ? `; ${WITHOUT_LEADER}` : ''
+      throw new CommandFailed(errorLineOf(error) + remedy, Exit.interrupted)
     } finally {
       endpoints?.close()
     }
   },
 }
 
-/**
- * Saves the snapshot of one member, and returns its version. After a failure it starts anew at the next. A member
- * without a leader may be far behind, so it is used only when all have been tried, and with a warning.
- */
-async function download(endpoints: Endpoints, path: string, timeoutMs: number): Promise<string> {
+/** Saves the snapshot of one member, and returns its version. After a failure it starts anew at the next. */
+async function download(endpoints: Endpoints, path: string, timeoutMs: number, allowsStale: boolean): Promise<string> {
   const { MaintenanceService: service, SnapshotRequest } = etcdserverpb
   const { length } = endpoints.urls
   const endMs = performance.now() + timeoutMs
   const progress = new ProgressLine()
-  let [failures, failuresMax] = [0, length]
+  // A member without a leader then refuses at once. That is the only check of etcd, which sends any state.
+  const demands = allowsStale ? { headers: { [ALLOW_STALE]: 'true' } } : { needsLeader: true }
+  let failures = 0
   const saved = await endpoints.follow(
     (endpoint) => {
-      const call = { timeoutMs: endMs - performance.now(), needsLeader: failures < length }
+      const call = { timeoutMs: endMs - performance.now(), ...demands }
       const parts = endpoint.stream(service, service.methods.snapshot, new SnapshotRequest(), call)
       const show = (share: number): void => progress.show(`saving ${path}`, share)
       return outputSnapshot(nodeFileSystem(), path, parts, show).finally(() => progress.end())
     },
     {
       onLost: (error, url) => {
-        if (etcdErrorMessage(error) === NO_LEADER) failuresMax = 2 * length
-        if (++failures >= failuresMax || url === undefined || performance.now() >= endMs) throw error
+        if (++failures >= length || url === undefined || performance.now() >= endMs) throw error
         if (length > 1) process.stderr.write(`Warning: no snapshot from ${url}: ${errorLineOf(error)}\n`)
       },
     },
   )
-  if (failures >= length) process.stderr.write(MAY_BE_OLD)
   return saved.version
 }
 

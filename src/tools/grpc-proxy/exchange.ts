@@ -54,6 +54,7 @@ export const isMemberUnavailable = ({ code }: Status): boolean => code === Code.
 /** Tells whether a member has refused a call before executing it, for a reason that may not hold for the others. */
 export const isRetryableRefusal = ({ message }: Status, headers: CallHeaders): boolean =>
   message === errors.notSupportedForLearner.message ||
+  message === errors.snapshotUnconfirmed.message ||
   (message === errors.noLeader.message && headers.hasleader !== undefined)
 
 export class UnaryExchange implements ResponseListener, LinkWaiter {

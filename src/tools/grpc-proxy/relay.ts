@@ -15,7 +15,7 @@ import {
   type StreamHandler,
   type UnaryCall,
 } from '../../env/index.js'
-import { errors } from '../../proto/index.js'
+import { ALLOW_STALE, errors } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
 import type { CallerContext } from './upstream.js'
 
@@ -87,7 +87,8 @@ export function relayStream<Req, Res>(
   const gone = new AbortController()
   let goOn = (): void => undefined
   const pump = async (request: Req): Promise<void> => {
-    for await (const response of responses(request, { headers: headersOf(call), signal: gone.signal })) {
+    const headers = { ...headersOf(call), ...(call.metadata.get(ALLOW_STALE) === 'true' && { [ALLOW_STALE]: 'true' }) }
+    for await (const response of responses(request, { headers, signal: gone.signal })) {
       if (!call.send(response)) await new Promise<void>((resolve) => (goOn = resolve))
     }
     call.end()

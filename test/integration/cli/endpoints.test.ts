@@ -1,5 +1,5 @@
 // How commands reach a cluster: past dead endpoints, and with a remedy for each TLS mistake.
-import { readFileSync, rmSync, statSync } from 'node:fs'
+import { existsSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { systemClock } from '#src/host/index.js'
@@ -9,10 +9,13 @@ import { CLUSTER_FLAGS, connectionFromFlags, openEndpoints } from '#src/tools/cl
 import { parseFlags } from '#src/tools/cli/common/flags.js'
 import { matches, rejects } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
+import { etcdctl } from '../../support/etcdctl.js'
 import { quorateCommand } from '../../support/quorate-command.js'
+import { missing } from '../../support/repository.js'
 import { HANG_MS, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { relayTo } from '../embed/relay.js'
+import { startProxy } from '../proxy/support.js'
 
 const { KVService, MaintenanceService, PutRequest, StatusRequest } = etcdserverpb
 /** A command that waited for a dead endpoint would outlast the test. */
@@ -47,9 +50,10 @@ t.test('a write whose connection breaks is not sent again', async (t) => {
   t.equal(await etcd.client.get('only once'), undefined)
 })
 
-t.test('snapshot save passes a member without a leader, or else warns', async (t) => {
+t.test('snapshot save passes a member without a leader, and saves it only with --allow-stale', async (t) => {
   const workbench = new Workbench(t)
   const [cluster, healthy] = [workbench.own(await startCluster(2)), workbench.own(await startEtcd())]
+  await cluster.client.put('k', 'of the survivor')
   await cluster.members[1]!.stop()
   const alone = cluster.endpoints[0]!
   const endpoints = workbench.own(openEndpoints([alone], { clock: systemClock, dialTimeoutMs: HANG_MS }, HANG_MS))
@@ -62,13 +66,22 @@ t.test('snapshot save passes a member without a leader, or else warns', async (t
   matches(t, await save(alone, healthy.endpoint), { code: 0 })
   t.ok(readFileSync(file).includes('of the healthy member'))
   const relay = workbench.own(await relayTo(alone))
-  matches(t, await save(alone, relay.endpoint), {
-    code: 0,
-    stderr: /^(Warning: no snapshot from \S+ .*no leader\n){2}Warning: the snapshot may lack acknowledged writes.*\n$/,
-  })
   rmSync(file)
-  matches(t, await save(alone), { code: 0, stderr: /^Warning: the snapshot may lack acknowledged writes.*\n$/ })
-  t.ok(statSync(file).size > 0)
+  const remedy = /"quorate snapshot save --allow-stale"\n$/
+  matches(t, await save(alone, relay.endpoint), { code: 5, stderr: remedy })
+  t.notOk(existsSync(file))
+  const proxy = await startProxy(workbench, alone)
+  const saveStale = (...urls: string[]) =>
+    quorateCommand(workbench, ['snapshot', 'save', file, `--endpoints=${urls.join()}`, '--allow-stale', ...PATIENT])
+  for (const url of [alone, proxy.endpoint]) {
+    matches(t, await saveStale(url), { code: 0, stderr: '' })
+    t.ok(readFileSync(file).includes('of the survivor'))
+    rmSync(file)
+  }
+  matches(t, await saveStale(alone, healthy.endpoint), { code: 128, stderr: /give only its endpoint/ })
+  await t.test("etcd's etcdctl shows the remedy", { skip: missing('etcdctl 3.7') }, async (t) => {
+    matches(t, await etcdctl(alone, ['snapshot', 'save', file]), { code: 5, stderr: /snapshot save --allow-stale/ })
+  })
   matches(t, await save(healthy.endpoint), { code: 0, stderr: '' })
 })
 
