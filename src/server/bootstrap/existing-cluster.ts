@@ -22,13 +22,16 @@ export type PeerHttpGet = (
   url: string,
   path: string,
   timeoutMs: number,
+  /** Default: GET. */
+  method?: 'POST',
 ) => Promise<{
   readonly status: number
   readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>
   readonly body: string
 }>
 
-const ORIGIN_HEADER = 'x-quorate-origin'
+/** Header of `/members` that every quorate member sends, and etcd does not. */
+export const ORIGIN_HEADER = 'x-quorate-origin'
 const HISTORY_HEADER = 'x-quorate-history'
 
 export interface ExistingCluster {

@@ -20,6 +20,7 @@ import type { InitialRestore } from './formation/initial-restore.js'
 import { BootstrapLost, type ClusterFormation } from './formation/formation.js'
 import type { KnownCluster } from './formation/known-cluster.js'
 import { planJoin, planNewCluster, planRestart } from './new-member.js'
+import { checkPeersOfImport, checkPeersOfJoin } from './older-etcd.js'
 import { type OpenData, type OpenParts, openData, withRemedies } from './open-data.js'
 import {
   type StepResults,
@@ -84,6 +85,9 @@ export async function bootstrap(
       }
       hasCreatedKeyring ||= step.kind === 'create keyring'
       const outcome = await withSpace(step, found, dataDir, async () => {
+        // This comes before the guard, which would keep etcd from starting here again.
+        if (step.kind === 'import' && results.corruption === undefined)
+          await untilAborted(env.signal, checkPeersOfImport(found, config, dataDir.fs, parts.httpGet))
         if (writesEncryptedData(settings, step)) await dataDir.guard()
         return run(step, found, config, env, parts, resources)
       }).catch((error: unknown) => learnFrom(error, step, env))
@@ -136,6 +140,7 @@ async function run(
     case 'join': {
       const plan = step.kind === 'bootstrap' ? planNewCluster : planJoin
       const start = await untilAborted(signal, plan(config, { clock, logger, lookup, httpGet, signal }, parts.known))
+      if (start.kind === 'join') await untilAborted(signal, checkPeersOfJoin(start, httpGet))
       // With the state `new`, only a cluster of one member can be restored. It has no `ClusterFormation` that would
       // read the archive, so read it here.
       while (start.kind === 'new' && (await initialRestore?.describe()) === ARCHIVE_UNREAD) {

@@ -105,13 +105,14 @@ export function networkOptions(
 /** Fetches HTTP endpoints on the peer ports of other members. */
 export const peerHttpGetter =
   ({ peerLocalAddress }: ServerConfig, { clock, peers, sockets }: ServerEnvironment, dial: PeerDialTls): PeerHttpGet =>
-  async (url, page, limitMs) => {
-    if (peers?.httpGet !== undefined) return peers.httpGet(url, page, limitMs)
+  async (url, page, limitMs, method) => {
+    if (peers?.httpGet !== undefined) return peers.httpGet(url, page, limitMs, method)
     if (peers !== undefined) throw new Error('members of one process have no peer HTTP endpoints')
     return getFromMemberAfterLookup(url, page, limitMs, {
       ...(/^(?:https|unixs):/.test(url) ? peerRequestOptions(dial) : { agent: plainAgent(sockets) }),
       clock,
       localAddress: peerLocalAddress,
+      method,
     })
   }
 

@@ -1,7 +1,11 @@
 // Migrates a cluster of etcd 3.5.16 member by member. It checks fewer permissions in transactions than quorate, so the
-// check before the first replacement fails if authentication is on, and a mixed cluster warns.
-import t from 'tap'
+// check and the start of the first replacement fail if authentication is on, and a mixed cluster warns.
+import { createHash } from 'node:crypto'
+import { readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t, { type Test } from 'tap'
 import { matches } from '#support/match.js'
+import { keyFileText, testKey } from '#support/storage/encryption.js'
 import { Traffic } from '../../integration/upgrade/traffic.js'
 import { type ClusterMember, SLOW_ELECTIONS } from '../../support/cluster.js'
 import { missingReference } from '../../support/reference-etcd.js'
@@ -58,5 +62,79 @@ t.test(
     )
     const { stdout } = await checkPasses(workbench, two, [...AS_ROOT, `--endpoints=${one.endpoint},${three.endpoint}`])
     matches(t, stdout, /Needs attention[^]*m3: etcd on m\d \(3\.5\.16\).* upgrade etcd to 3\.5\.30/)
+    await replace(two)
+    t.ok(two.isReady, 'a cluster that is already mixed can finish its migration')
   },
 )
+
+const REFUSAL = /with authentication, etcd at \S+ \(3\.5\.16\).* upgrade etcd to 3\.5\.30 .* whole cluster at once/
+
+async function startOlder(t: Test, size: number) {
+  const workbench = new Workbench(t)
+  const flags = ['--bcrypt-cost=4', '--strict-reconfig-check=false']
+  const cluster = await workbench.startCluster({ kind: 'reference', version, size, flags })
+  const { client } = cluster.members[0]!
+  await client.call('Auth/UserAdd', ROOT)
+  await client.call('Auth/UserGrantRole', { user: 'root', role: 'root' })
+  return { workbench, cluster, client }
+}
+
+/** Returns the hashes of the files in `member`, by path. */
+const filesOf = ({ dataDir }: ClusterMember): Record<string, string> =>
+  Object.fromEntries(
+    readdirSync(join(dataDir, 'member'), { recursive: true, encoding: 'utf8' }).flatMap((name) => {
+      const path = join(dataDir, 'member', name)
+      return statSync(path).isFile() ? [[name, createHash('sha1').update(readFileSync(path)).digest('hex')]] : []
+    }),
+  )
+
+const skip = missingReference(version) || missingReference('3.5')
+
+t.test('an import beside it leaves the files to etcd, and works once etcd is upgraded', { skip }, async (t) => {
+  const { workbench, cluster, client } = await startOlder(t, 3)
+  const [one, two, three] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
+  await client.call('Auth/AuthEnable')
+  await three.client.call('Auth/Authenticate', ROOT)
+  await three.terminate()
+  const [files, keys] = [filesOf(three), join(workbench.directory(), 'keys')]
+  writeFileSync(keys, keyFileText(testKey('a')), { mode: 0o600 })
+  for (const extra of [[], [`--quorate-encryption-keys=${keys}`]]) {
+    await t.rejects(three.start({ kind: 'quorate', extra }), REFUSAL)
+    t.same(filesOf(three), files)
+  }
+  await three.start({ kind: 'reference', extra: [] })
+  for (const member of [one, two, three]) {
+    await member.terminate()
+    await member.start({ version: '3.5' })
+  }
+  await replace(three)
+  t.ok((await three.client.attempt('Auth/Authenticate', ROOT)).ok)
+})
+
+t.test('a cluster that is stopped can be migrated whole', { skip }, async (t) => {
+  const { cluster, client } = await startOlder(t, 2)
+  await client.call('Auth/AuthEnable')
+  for (const member of cluster.members) await member.terminate()
+  await Promise.all(cluster.members.map((member) => member.start({ kind: 'quorate' })))
+  t.ok((await client.attempt('Auth/Authenticate', ROOT)).ok)
+})
+
+t.test('a join is refused only with authentication', { skip }, async (t) => {
+  const { cluster, client } = await startOlder(t, 2)
+  const learner = await cluster.add(cluster.members[0]!, [...cluster.members], true)
+  await client.call('Auth/AuthEnable')
+  await t.rejects(learner.start({ kind: 'quorate' }), REFUSAL)
+  const { token } = await client.call<{ token: string }>('Auth/Authenticate', ROOT)
+  await client.call('Auth/AuthDisable', {}, { metadata: { token } })
+  await learner.start()
+  t.ok(learner.isReady)
+})
+
+t.test('a member that a cluster of one needs for its quorum joins', { skip }, async (t) => {
+  const { cluster } = await startOlder(t, 1)
+  const [only] = cluster.members as [ClusterMember]
+  const second = await cluster.add(only, [only])
+  await cluster.leaderless([only])
+  await second.start({ kind: 'quorate' })
+  t.ok(second.isReady)
+})
