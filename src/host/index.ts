@@ -3,7 +3,16 @@ export { nodeFileSystem } from './file-system.js'
 export { type Directories, type TrackedDirectory, chownToDirectoryOwner, nodeDirectories } from './directories.js'
 export { ownerAdvice } from './owner-advice.js'
 
-export { defaultHost, cpuLimit, goArch, goOs, openFileCount, openFileLimit, processorCounts } from './machine.js'
+export {
+  defaultHost,
+  cpuLimit,
+  goArch,
+  goOs,
+  mountPoints,
+  openFileCount,
+  openFileLimit,
+  processorCounts,
+} from './machine.js'
 export { runChildProgram } from './child-program.js'
 export { wasInvalidUtf8, inheritedDescriptors, keepIgnoredSignals } from './inheritance.js'
 export { exitAtOnce, hideEcho, isDescriptorReady, trimHeap } from './libc.js'

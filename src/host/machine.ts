@@ -86,6 +86,12 @@ export const openFileCount = (): number | undefined => {
   }
 }
 
+/** Returns the paths at which something is mounted. Linux writes white space in them as octal escapes. */
+export const mountPoints = (): string[] =>
+  readText('/proc/self/mountinfo')
+    .split('\n')
+    .flatMap((line) => line.split(' ')[4] ?? [])
+
 const isLinkLocal = (address: string): boolean => /^fe[89ab]/i.test(address)
 
 /** Returns an empty text for a file that cannot be read. */

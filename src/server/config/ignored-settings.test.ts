@@ -24,21 +24,15 @@ t.test('names each quorate flag and variable that a configuration file makes voi
   }
 })
 
-t.test("says what a set-up for Bitnami's image lacks, until it has it", async (t) => {
-  const [AUTH, DATA] = ['authentication is off', 'the data goes to']
-  const mended = { ETCD_DATA_DIR: '/bitnami/etcd/data', ETCD_QUORATE_ROOT_PASSWORD_FILE: 'file' }
-  for (const [env, expected] of [
-    [{ ETCD_ROOT_PASSWORD: 'x' }, [AUTH, DATA]],
-    [{ ETCD_ROOT_PASSWORD_FILE: 'x', ETCD_DATA_DIR: 'd' }, [AUTH]],
-    [{ ALLOW_NONE_AUTHENTICATION: 'yes', ETCD_ROOT_PASSWORD: '' }, [DATA]],
-    [{ ETCD_ROOT_PASSWORD: 'x', ...mended }, []],
-    [{}, []],
-  ] as const) {
-    const found = warningsOf({ env }, /Bitnami/).map((text) => [AUTH, DATA].find((part) => text.includes(part)))
-    t.same(found, expected, Object.keys(env).join())
-  }
-  const { lines } = mustRun({ env: { ETCD_ROOT_PASSWORD: 'x' } })
-  t.equal(lines.find(({ message }) => message.startsWith(DATA))!.fields['data-dir'], 'default.etcd')
+t.test("warns of a password for Bitnami's image, until there is a password file", async (t) => {
+  for (const [env, count] of [
+    [{ ETCD_ROOT_PASSWORD: 'x' }, 1],
+    [{ ETCD_ROOT_PASSWORD_FILE: 'x' }, 1],
+    [{ ALLOW_NONE_AUTHENTICATION: 'yes', ETCD_ROOT_PASSWORD: '' }, 0],
+    [{ ETCD_ROOT_PASSWORD: 'x', ETCD_QUORATE_ROOT_PASSWORD_FILE: 'file' }, 0],
+    [{}, 0],
+  ] as const)
+    t.equal(warningsOf({ env }, /Bitnami.*authentication is off/).length, count, Object.keys(env).join())
 })
 
 t.test('names the variables of OpenTelemetry that tracing ignores, without their values', async (t) => {

@@ -6,7 +6,6 @@ import type { Settings } from './settings.js'
 
 /** Variables that only the start script of Bitnami's image reads. */
 const BITNAMI_PASSWORDS = ['ETCD_ROOT_PASSWORD', 'ETCD_ROOT_PASSWORD_FILE']
-const BITNAMI_VARIABLES = [...BITNAMI_PASSWORDS, 'ALLOW_NONE_AUTHENTICATION']
 
 /** Returns a warning for each `--quorate-*` flag or variable that is ignored because there is a configuration file. */
 export const ignoredFlagWarnings = (commandLine: Settings, env: NodeJS.ProcessEnv): DeferredLogLine[] =>
@@ -21,22 +20,13 @@ export const ignoredFlagWarnings = (commandLine: Settings, env: NodeJS.ProcessEn
     )
   })
 
-/** Returns warnings if the environment is meant for Bitnami's etcd image, and the equivalent flags are not set. */
+/** Returns a warning if the environment has a password for Bitnami's etcd image, and the equivalent flag is not set. */
 export function bitnamiWarnings(settings: Settings, env: NodeJS.ProcessEnv, dataDir: string): DeferredLogLine[] {
-  const lines: DeferredLogLine[] = []
   const password = BITNAMI_PASSWORDS.find((variable) => env[variable])
-  if (password !== undefined && settings.get('quorate-root-password-file') === '') {
-    const text = `${password} of Bitnami's image is ignored: authentication is off, unless it was enabled earlier`
-    const remedy = 'set --quorate-root-password-file, as docs/operating/migration.md describes'
-    lines.push(line('warn', text, { 'data-dir': dataDir, remedy }))
-  }
-  if (BITNAMI_VARIABLES.some((variable) => env[variable]) && settings.get('data-dir') === '') {
-    const text = "the data goes to the working directory, not to the volume of Bitnami's image at /bitnami/etcd"
-    const remedy =
-      'move any data to /bitnami/etcd/data, and set --data-dir to it, as docs/operating/migration.md describes'
-    lines.push(line('warn', text, { 'data-dir': dataDir, remedy }))
-  }
-  return lines
+  if (password === undefined || settings.get('quorate-root-password-file') !== '') return []
+  const text = `${password} of Bitnami's image is ignored: authentication is off, unless it was enabled earlier`
+  const remedy = 'set --quorate-root-password-file, as docs/operating/migration.md describes'
+  return [line('warn', text, { 'data-dir': dataDir, remedy })]
 }
 
 /** Warns that `OTEL_*` variables, which etcd reads, are ignored. Omits their values, which may hold credentials. */

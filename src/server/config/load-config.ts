@@ -3,6 +3,7 @@
 
 import { errorText } from '../../base/index.js'
 import { parseAuthToken } from './auth-token.js'
+import { type MachineFiles, useBitnamiVolume } from './bitnami-volume.js'
 import { type ConfigParts, buildConfig, quotaLogLines } from './build-config.js'
 import { parseCommandLine } from './command-line.js'
 import { applyConfigFile } from './config-file.js'
@@ -24,7 +25,7 @@ import { UNSET_ADVERTISE, validate } from './validate.js'
 import { parseCluster } from './urls.js'
 
 /** Properties of the machine and the build on which the outcome depends. */
-export interface Platform extends RuntimeNames {
+export interface Platform extends RuntimeNames, MachineFiles {
   /** Finds the address of the default route's interface. Called only if the flags are valid. */
   readonly defaultHost: () => DefaultHost
 }
@@ -34,6 +35,8 @@ export const UNKNOWN_PLATFORM: Platform = {
   os: 'linux',
   arch: 'amd64',
   defaultHost: () => ({ error: 'could not find default route' }),
+  mountPoints: () => [],
+  exists: () => false,
 }
 
 /** Reads a file of at most `bytesMax` synchronously, like `readOperatorFileSync` in src/files. */
@@ -48,7 +51,7 @@ const RAFT_TIMEOUT_MIN_NS = 5 * SECOND_NS
 
 /**
  * Reads the whole configuration. `argv` excludes the program's name. Never throws for any input; `readFile` may throw.
- * The only access to the outside is `readFile` for a configuration file.
+ * It reaches the outside only through `readFile`, for a configuration file, and through `platform`.
  */
 export const loadConfig = (
   argv: readonly string[],
@@ -188,7 +191,7 @@ class Loading {
     const settings = this.#settings
     const failedStart = (error: string): DeferredLogLine =>
       line('fatal', 'discovery failed', { error, event: 'start-failed' })
-    const early = startProblem(settings)
+    const early = startProblem(settings) ?? useBitnamiVolume(settings, platform, this.#lines)
     if (early !== undefined) return failedStart(early)
     const authToken = parseAuthToken(settings.get('auth-token'), this.#lines)
     if (!authToken.ok) return failedStart(authToken.error)

@@ -1,6 +1,7 @@
+import { existsSync } from 'node:fs'
 import { readOperatorFileSync } from '../../../files/index.js'
 import { type ConfigOutcome, loadConfig } from '../../../server/config/index.js'
-import { defaultHost, goArch, goOs } from '../../../host/index.js'
+import { defaultHost, goArch, goOs, mountPoints } from '../../../host/index.js'
 
 /** Reads a server's configuration from its flags, the environment of this process, and the file that they name. */
 export const loadServerConfig = (args: readonly string[]): ConfigOutcome =>
@@ -9,4 +10,6 @@ export const loadServerConfig = (args: readonly string[]): ConfigOutcome =>
     os: goOs(),
     arch: goArch(),
     defaultHost,
+    mountPoints,
+    exists: existsSync,
   })
