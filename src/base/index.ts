@@ -24,16 +24,7 @@ export { escapeKey, unescapeKey } from './key-text.js'
 export { nearestName, unknownOption } from './nearest-name.js'
 export * from './origin.js'
 export * from './parsed.js'
-export {
-  PEM_COMMENTED_OUT,
-  type Pem,
-  type PemBlock,
-  decodePem,
-  firstPrivateKeyBlock,
-  pemFailureHint,
-  encodePem,
-  readPem,
-} from './pem.js'
+export { type Pem, type PemBlock, decodePem, firstPrivateKeyBlock, pemFailureHint, encodePem, readPem } from './pem.js'
 export { warnOfPem } from './pem-warnings.js'
 export { poison } from './poison.js'
 export { quote, quotedCharacter } from './quote.js'
@@ -63,4 +54,3 @@ export { embeddedFiles } from './embedded-files.js'
 export { splitBytes } from './pieces.js'
 export { combineCrc } from './crc-combine.js'
 export { type S3Location, parseS3Url } from './s3-url.js'
-export { WORDINGS } from './wordings.js'

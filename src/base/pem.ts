@@ -15,6 +15,8 @@ export interface Pem {
   readonly blocks: readonly PemBlock[]
   /** Reasons for the first `SKIPPED_MAX` skipped blocks, each as `line 7: cause`. */
   readonly skipped: readonly string[]
+  /** Those of `skipped` that are commented out, and so not damaged. */
+  readonly commentedOut: readonly string[]
   /** Whether the file starts like DER or PKCS #12. */
   readonly isBinary: boolean
 }
@@ -26,7 +28,7 @@ const END = '-----END '
 /** BEGIN as it reads in UTF-16 without a byte order mark, which PowerShell's `>>` appends to a file. */
 const WIDE_BEGIN = 'B\0E\0G\0I\0N\0 '
 const MISPLACED = 'is damaged, indented or not alone on its line'
-export const PEM_COMMENTED_OUT = 'it is commented out'
+const COMMENT = /^\s*(#|;|\/\/)/
 
 /**
  * Parses a PEM file in any encoding that `decodeTextFile` accepts. An END and the next BEGIN may share a line, as they
@@ -43,15 +45,18 @@ export const readPem = (bytes: Uint8Array): Pem => decodePem(decodeTextFile(byte
 export function decodePem(text: string, splitsJoined = false): Pem {
   const blocks: PemBlock[] = []
   const skipped: string[] = []
+  const commentedOut: string[] = []
   /** The block being read: the number of its BEGIN line, and its lines so far. */
   let open: { readonly line: number; readonly rows: string[] } | undefined
-  const skip = (line: number, why: string): void => {
-    if (skipped.length < SKIPPED_MAX) skipped.push(`line ${line}: ${why}`)
+  const skip = (line: number, why: string, isCommentedOut = false): void => {
+    if (skipped.length === SKIPPED_MAX) return
+    skipped.push(`line ${line}: ${why}`)
+    if (isCommentedOut) commentedOut.push(skipped.at(-1)!)
   }
   const close = (end?: string): void => {
     if (open === undefined) return
     const block = blockOf(open.line, open.rows, end)
-    if (typeof block === 'string') skip(open.line, block)
+    if (typeof block === 'string') skip(open.line, block, COMMENT.test(open.rows[0]!))
     else blocks.push(block)
     open = undefined
   }
@@ -73,12 +78,12 @@ export function decodePem(text: string, splitsJoined = false): Pem {
   })
   close()
   // DER starts with the tag of a SEQUENCE (0x30, the character `0`), followed by an unprintable length or tag.
-  return { blocks, skipped, isBinary: /^0.{0,3}[^\t\n -~]/s.test(text) }
+  return { blocks, skipped, commentedOut, isBinary: /^0.{0,3}[^\t\n -~]/s.test(text) }
 }
 
 /** Returns the block, or why it is skipped. */
 function blockOf(line: number, [begin = '', ...rows]: readonly string[], end: string | undefined): PemBlock | string {
-  if (/^\s*(#|;|\/\/)/.test(begin)) return PEM_COMMENTED_OUT
+  if (COMMENT.test(begin)) return 'it is commented out'
   const type = begin.lastIndexOf(BEGIN) === 0 ? /^.{11}(.*)-----[ \t]*$/s.exec(begin)?.[1] : undefined
   if (type === undefined) return `its BEGIN ${MISPLACED}`
   const wanted = `${END}${type}-----`

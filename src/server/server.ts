@@ -1,7 +1,7 @@
 // One complete server: opens its parts in order, and closes them in reverse.
 
 import { FIRST_AUTH_REVISION } from '../core/auth/index.js'
-import { type MemberId, hexId, parseS3Url, WORDINGS } from '../base/index.js'
+import { type MemberId, hexId, parseS3Url } from '../base/index.js'
 import type { WitnessStore } from '../env/index.js'
 import type { LocalChannel } from '../api/invoker/index.js'
 import { SERVER_VERSION, type ServerConfig, urlTexts } from './config/index.js'
@@ -119,9 +119,10 @@ export class Server {
     const dialCheck = env.clock.every(DIAL_CHECK_MS, () => {
       const { hasLeader, links = [] } = wiring.links
       const isEarly = env.clock.monotonicMs() < lateMs
-      const isHarmless = (error: string): boolean =>
-        error === '' || (isEarly && error.endsWith(WORDINGS.connectionRefused))
-      if (hasLeader === true || links.every(({ dialError }) => isHarmless(dialError))) return
+      const isStuck = links.some(
+        ({ dialError, dialCause }) => dialError !== '' && !(isEarly && dialCause === 'refused'),
+      )
+      if (hasLeader === true || !isStuck) return
       dialCheck.cancel()
       serveWhileWaiting(config, context)
     })

@@ -108,7 +108,6 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
 const OTHER_ENTRY_POINTS: ReadonlySet<string> = new Set([
   // The status page loads nothing else of base/, which needs Node.js.
   'base/json-fields.js',
-  'base/wordings.js',
   'proto/json/index.js',
   'client/api.js',
   'server/embed/api.js',

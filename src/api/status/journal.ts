@@ -6,6 +6,9 @@ import { parseWitness } from './witness.js'
 
 const listOf = (value: unknown): JsonFields[] => (Array.isArray(value) ? value.map(recordOf) : [])
 
+/** 0.11.0 sends no codes. Without this one, `status` would call its member healthy while a limit refuses its writes. */
+const SIZE_TASK_0_11 = 'accept more data'
+
 /** Keeps only well-formed fields, since the response may come from another release. `clean` sanitizes each text. */
 export function parseJournal(value: unknown, clean: (text: string) => string = String) {
   const stringIn = (value: unknown): string => (typeof value === 'string' ? clean(value) : '')
@@ -18,7 +21,7 @@ export function parseJournal(value: unknown, clean: (text: string) => string = S
     isLearner: isLearner === true,
   })
   const linkOf = (link: JsonFields) => {
-    const { id, name, urls, isEtcd, works, dialError, tunnelError, detour, dialsUs } = link
+    const { id, name, urls, isEtcd, works, dialError, dialCause, tunnelError, detour, dialsUs } = link
     return {
       id: stringIn(id),
       name: stringIn(name),
@@ -27,6 +30,7 @@ export function parseJournal(value: unknown, clean: (text: string) => string = S
       works: works === true,
       dialsUs: dialsUs === true,
       dialError: stringIn(dialError),
+      ...(typeof dialCause === 'string' && { dialCause: stringIn(dialCause) }),
       tunnelError: stringIn(tunnelError),
       detour: stringIn(detour),
     }
@@ -45,10 +49,11 @@ export function parseJournal(value: unknown, clean: (text: string) => string = S
         Object.entries(recordOf(fields)).map(([key, text]) => [stringIn(key), stringIn(text)]),
       ),
     })),
-    waits: listOf(waits).map(({ since, task, why }) => ({
+    waits: listOf(waits).map(({ since, task, code, why }) => ({
       since: stringIn(since),
       task: stringIn(task),
       why: stringIn(why),
+      ...(typeof code === 'string' ? { code: stringIn(code) } : task === SIZE_TASK_0_11 && { code: 'size-limit' }),
     })),
     ...(Array.isArray(links) && { links: listOf(links).map(linkOf) }),
     ...(Array.isArray(originMismatches) && { originMismatches: stringsIn(originMismatches) }),

@@ -5,7 +5,6 @@
 // and the status page can detect them for members that list no problems themselves. The other problems are detected in
 // the modules that they concern.
 
-import { WORDINGS } from '../../base/wordings.js'
 import { bytesText } from './words.js'
 
 export interface MemberProblem {
@@ -57,16 +56,16 @@ const EXPIRY_WARNING_MS = 14 * 86_400_000
 interface MemberFacts {
   readonly certificates?: readonly Readonly<Record<'file' | 'subject' | 'notAfter', string>>[] | undefined
   readonly unreadableCrls?: readonly Readonly<Record<'file' | 'error', string>>[] | undefined
-  readonly waits?: readonly Readonly<Record<'task' | 'why', string>>[] | undefined
+  readonly waits?: readonly { readonly why: string; readonly code?: string }[] | undefined
   readonly sizeBytes?: number | undefined
   readonly quotaBytes?: number | undefined
 }
 
 export function problemsFrom(facts: MemberFacts, nowMs: number): MemberProblem[] {
   const { certificates = [], unreadableCrls = [], waits = [], sizeBytes = 0, quotaBytes = 0 } = facts
-  const found = waits
-    .filter(({ task }) => task === WORDINGS.acceptWrites)
-    .map(({ why }) => memberProblem(why.includes(WORDINGS.noSpace) ? 'no-space' : 'no-memory', why))
+  const found = waits.flatMap(({ code, why }) =>
+    code === 'no-space' || code === 'no-memory' ? [memberProblem(code, why)] : [],
+  )
   if (quotaBytes > 0 && sizeBytes >= quotaBytes * QUOTA_WARNING_RATIO) {
     const left = `${bytesText(Math.max(0, quotaBytes - sizeBytes))} of the quota of ${bytesText(quotaBytes)} left`
     found.push(memberProblem('quota-low', `${left}; delete keys, compact and defragment, or raise the quota`))

@@ -1,6 +1,7 @@
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
 import { parseReport, reportText } from './archiver-report.js'
+import { parseJournal } from './journal.js'
 import { memberProblem, problemsFrom } from './problems.js'
 import { backupLines, clusterProblems, parseProblemsAndBackup } from './summary.js'
 
@@ -9,9 +10,9 @@ t.test('finds problems in the facts that older members report', async (t) => {
     [{ sizeBytes: 79, quotaBytes: 100 }, []],
     [{ sizeBytes: 80, quotaBytes: 100 }, ['quota-low']],
     [{ sizeBytes: 80, quotaBytes: -1 }, []],
-    [{ waits: [{ task: 'accept writes', why: 'the alarm NOSPACE is active' }] }, ['no-space']],
-    [{ waits: [{ task: 'accept writes', why: 'no memory for new keys' }] }, ['no-memory']],
-    [{ waits: [{ task: 'become a voter', why: '' }] }, []],
+    [{ waits: [{ code: 'no-space', why: 'any words' }] }, ['no-space']],
+    [{ waits: [{ code: 'no-memory', why: 'NOSPACE' }] }, ['no-memory']],
+    [{ waits: [{ why: 'NOSPACE' }] }, []],
     [{ unreadableCrls: [{ file: 'crl', error: 'ENOENT' }] }, ['crl-unreadable']],
   ] as const) {
     t.same(
@@ -56,6 +57,14 @@ t.test('hides a dismissed archive', async (t) => {
     { id: 'b', reportAgeSeconds: 400, lagSeconds: 400, reasons: [] },
   ]
   t.same(backupLines([{ backup: { archives } }]), ['Last backup: 6 min ago'])
+})
+
+t.test('a wait has the code that its member sends, and a size limit of 0.11.0 has one too', async (t) => {
+  const waits = [{ task: 'any words', code: 'size-limit' }, { task: 'accept more data' }, { task: 'other', code: 5 }]
+  t.strictSame(
+    parseJournal({ waits }).waits.map(({ code }) => code),
+    ['size-limit', 'size-limit', undefined],
+  )
 })
 
 t.test('a damaged report is ignored, or is short and plain', async (t) => {

@@ -55,6 +55,12 @@ export class ProtocolError extends Error {
 /** Error text for a URL that responds in HTTP/1.x, or refuses HTTP/2 in its TLS handshake. */
 export const ONLY_HTTP1 = 'the URL speaks only HTTP/1.1, as a reverse proxy does'
 
+export class OnlyHttp1 extends ProtocolError {
+  constructor() {
+    super(ONLY_HTTP1)
+  }
+}
+
 interface DialedStream {
   readonly stream: Http2Stream
   readonly reader: ResponseReceiver
@@ -125,7 +131,7 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
     })
     this.#batcher.readBuffers.listen(socket, (chunk) => {
       if (this.reads++ === 0 && chunk.toString('latin1', 0, 7) === 'HTTP/1.') {
-        socket.destroy(new ProtocolError(ONLY_HTTP1))
+        socket.destroy(new OnlyHttp1())
         return
       }
       this.#frames.read(chunk, 0)

@@ -3,6 +3,7 @@ export {
   DialedConnection,
   type DialedConnectionOwner,
   ONLY_HTTP1,
+  OnlyHttp1,
   ProtocolError,
   type ResponseReceiver,
 } from './dialed-connection.js'

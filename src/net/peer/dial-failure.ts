@@ -1,10 +1,46 @@
 // Explains why a member could not be reached, with Go's texts: operators and tools search the log for them.
 
-import { WORDINGS } from '../../base/index.js'
+import { errorCode } from '../../base/index.js'
 import { type TlsError, alertOf, alertText, opensslErrorText } from '../tls/handshake-text.js'
 
+/** Causes of a failed link that a program acts on. `/quorate/journal` reports them as `dialCause`. */
+export type DialCause =
+  /** Nothing listens at the port. */
+  | 'refused'
+  | 'lookup'
+  | 'tls'
+  | 'only-http1'
+  /** The tunnel over HTTP/1.1 has failed, or the server has none. The text of both includes a remedy. */
+  | 'tunnel'
+  | 'no-tunnel'
+  /** The member is stopping gracefully. */
+  | 'closing'
+
+/** The text is for people, and no code may match it. */
+export interface DialFailure {
+  readonly text: string
+  readonly cause?: DialCause | undefined
+}
+
+export class TunnelFailed extends Error {
+  override readonly name = 'TunnelFailed'
+  readonly dialCause: DialCause
+
+  constructor(message: string, dialCause: DialCause) {
+    super(message)
+    this.dialCause = dialCause
+  }
+}
+
+/** Adds the cause to `text`, which explains `error` in Go's words. Errors of TLS and of lookups have no common code. */
+export function failureOf(error: unknown, text: string): DialFailure {
+  if (errorCode(error) === 'ECONNREFUSED') return { text, cause: 'refused' }
+  if (/\b(?:tls|x509): /.test(text)) return { text, cause: 'tls' }
+  return text.startsWith('dial tcp: lookup ') ? { text, cause: 'lookup' } : { text }
+}
+
 const SYSTEM: Readonly<Record<string, string>> = {
-  ECONNREFUSED: `connect: ${WORDINGS.connectionRefused}`,
+  ECONNREFUSED: 'connect: connection refused',
   EHOSTUNREACH: 'connect: no route to host',
   ENETUNREACH: 'connect: network is unreachable',
   ETIMEDOUT: 'connect: connection timed out',

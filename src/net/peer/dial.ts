@@ -10,13 +10,22 @@ import {
   DialedConnection,
   type DialedConnectionOwner,
   ONLY_HTTP1,
+  OnlyHttp1,
   ProtocolError,
   type IoBatcher,
 } from '../http2/index.js'
 import { memberAddresses } from '../name-lookup.js'
 import { systemSockets } from '../sockets.js'
 import { startPeerTls } from '../tls/peer-tls.js'
-import { closedAfterTlsText, connectFailure, handshakeFailure } from './dial-failure.js'
+import {
+  type DialCause,
+  type DialFailure,
+  TunnelFailed,
+  closedAfterTlsText,
+  connectFailure,
+  failureOf,
+  handshakeFailure,
+} from './dial-failure.js'
 import type { PeerNetworkOptions } from './options.js'
 
 export interface DialOptions extends Pick<PeerNetworkOptions, 'clock' | 'sockets' | 'tls' | 'localAddress'> {
@@ -49,7 +58,7 @@ export interface DialOwner {
   /** Called when `connection` is established, may accept more streams again, or begins to shut down. */
   onChanged(): void
   /** Called once, when the dial has failed or its connection is closed. */
-  onLost(reason: string): void
+  onLost(reason: string, cause: DialCause | undefined): void
 }
 
 const NEXT_ADDRESS_MS = 250
@@ -67,7 +76,7 @@ export class Dial {
   readonly #sockets = new Set<Socket>()
   #untried: NetConnectOpts[] = []
   #timer: Timer | undefined
-  #failure = ''
+  #failure: DialFailure = { text: '' }
   #isOver = false
 
   /** A secure `address` needs `options.tls`. */
@@ -95,7 +104,7 @@ export class Dial {
         this.#untried = targets
         this.#tryNext()
       },
-      (error: Error) => this.#lose(connectFailure(error.message)),
+      (error: Error) => this.#lose(notConnected(error)),
     )
   }
 
@@ -130,21 +139,21 @@ export class Dial {
       socket = (this.#options.sockets ?? systemSockets).connect(target)
     } catch (error) {
       // `connect` throws synchronously if the port is out of range.
-      return this.#lose(connectFailure((error as Error).message))
+      return this.#lose(notConnected(error as Error))
     }
     this.#sockets.add(socket)
     const error = await new Promise<Error | undefined>((resolve) => socket.on('error', resolve).on('connect', resolve))
     // If another address has already accepted a connection, keep its error, which says more than this one.
-    if (error !== undefined)
-      return this.#onFailed(socket, this.isConnected ? this.#failure : connectFailure(error.message))
+    if (error !== undefined) return this.#onFailed(socket, this.isConnected ? this.#failure : notConnected(error))
     this.isConnected = true
     try {
       const { secure, name } = this.#address
       if (this.#options.tunnel !== undefined) await this.#options.tunnel.open(socket)
       this.#greet(socket, secure ? await startPeerTls(socket, this.#options.tls!, name) : socket)
     } catch (error) {
-      const failure = handshakeFailure(error as Error)
-      this.#onFailed(socket, failure.endsWith('no application protocol') ? `${failure}: ${ONLY_HTTP1}` : failure)
+      const text = handshakeFailure(error as Error)
+      if (!text.endsWith('no application protocol')) return this.#onFailed(socket, failureOf(error, text))
+      this.#onFailed(socket, { text: `${text}: ${ONLY_HTTP1}`, cause: 'only-http1' })
     }
   }
 
@@ -159,22 +168,22 @@ export class Dial {
         this.#owner.onChanged()
       },
       onClosed: (error) => {
-        if (this.connection === connection) this.#lose(error?.message ?? 'Connection dropped')
+        if (this.connection === connection) this.#lose(closedBy(error, 'Connection dropped'))
         else if (carrier !== socket && !(error instanceof ProtocolError))
-          this.#onFailed(socket, closedAfterTlsText(error))
-        else this.#onFailed(socket, error?.message ?? 'Failed to connect')
+          this.#onFailed(socket, { text: closedAfterTlsText(error), cause: 'tls' })
+        else this.#onFailed(socket, closedBy(error, 'Failed to connect'))
       },
     }
     const connection = new DialedConnection(carrier, clock, batcher, owner, windowBytes)
     connection.open()
   }
 
-  #onFailed(socket: Socket, failure: string): void {
+  #onFailed(socket: Socket, failure: DialFailure): void {
     if (!this.#sockets.delete(socket)) return
     socket.destroy()
     this.#failure = failure
     const { overHttp1 } = this.#options
-    if (overHttp1 !== undefined && !this.isOverHttp1 && failure.endsWith(ONLY_HTTP1)) {
+    if (overHttp1 !== undefined && !this.isOverHttp1 && failure.cause === 'only-http1') {
       this.isOverHttp1 = true
       const tunnel = overHttp1()
       this.#sockets.add(tunnel)
@@ -188,11 +197,19 @@ export class Dial {
     for (const socket of this.#sockets) if (socket !== winner) this.#sockets.delete(socket.destroy())
   }
 
-  #lose(reason: string): void {
+  #lose({ text, cause }: DialFailure): void {
     if (this.#isOver) return
     this.cut()
-    this.#owner.onLost(reason)
+    this.#owner.onLost(text, cause)
   }
+}
+
+const notConnected = (error: Error): DialFailure => failureOf(error, connectFailure(error.message))
+
+/** Explains the end of a connection. `text` is for one that has closed without an error. */
+function closedBy(error: Error | undefined, text: string): DialFailure {
+  if (error instanceof OnlyHttp1) return { text: error.message, cause: 'only-http1' }
+  return { text: error?.message ?? text, cause: error instanceof TunnelFailed ? error.dialCause : undefined }
 }
 
 /** Orders addresses so that IPv4 and IPv6 alternate: a whole family may be unreachable. */

@@ -12,6 +12,7 @@ import { framed, realClock, textCodec } from '#support/net.js'
 import type { DialOptions } from './dial.js'
 import { DialedCall } from './dialed-call.js'
 import { DialedChannel } from './dialed-channel.js'
+import { dialTunnel } from './http-tunnel.js'
 
 const ROUNDS = Number(process.env['FUZZ_ROUNDS'] ?? 200)
 const SEED = runSeed()
@@ -67,6 +68,25 @@ const serveBytes = (t: Test, reply: () => Buffer): Promise<number> =>
       socket.on('data', (bytes) => bytes.includes('/a/B') && socket.end(reply()))
     }),
   )
+
+t.test('a failed channel has the cause as a code', async (t) => {
+  const causeAt = async (channel: DialedChannel) => (await call(channel).ended, channel.cause)
+  const closed = createServer()
+  const port = await listen(t, closed)
+  await once(closed.close(), 'close')
+  t.equal(await causeAt(dial(port)), 'refused')
+  const addressesOf = () => Promise.reject(new Error('lookup a.invalid: no such host'))
+  t.equal(await causeAt(dial(port, 'a.invalid', { addressesOf })), 'lookup')
+  const http1 = await listen(
+    t,
+    createServer((socket) =>
+      socket.on('error', () => undefined).end('HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n'),
+    ),
+  )
+  t.equal(await causeAt(dial(http1)), 'only-http1')
+  const overHttp1 = () => dialTunnel(`http://127.0.0.1:${http1}`, { clock: realClock })
+  t.equal(await causeAt(dial(http1, '127.0.0.1', { overHttp1 })), 'no-tunnel')
+})
 
 t.test('a message larger than all windows travels both ways', async (t) => {
   const text = 'abcdefghi'.repeat(MIB)

@@ -4,6 +4,7 @@ import { authorityOf, memberAddress } from '../../base/index.js'
 import { Code, type Status } from '../../env/index.js'
 import { PreparedField } from '../hpack/index.js'
 import type { DialedConnection } from '../http2/index.js'
+import type { DialCause } from './dial-failure.js'
 import { Dial, type DialOptions, type DialOwner } from './dial.js'
 
 export interface QueuedCall {
@@ -17,6 +18,7 @@ export class DialedChannel implements DialOwner {
   readonly receiveBytesMax: number
   /** Reason why the dial failed or the connection ended. */
   failure: string | undefined
+  cause: DialCause | undefined
   readonly #dial: Dial
   /** Header fields of every call; pseudo-header fields come first. */
   readonly #fields: readonly PreparedField[]
@@ -119,9 +121,10 @@ export class DialedChannel implements DialOwner {
     }
   }
 
-  onLost(reason: string): void {
+  onLost(reason: string, cause?: DialCause): void {
     this.#isClosed = true
     this.failure ??= reason
+    this.cause ??= cause
     for (const call of this.#calls) call.finish({ code: Code.unavailable, message: reason })
   }
 }

@@ -13,13 +13,13 @@ import { randomUUID } from 'node:crypto'
 import { type Agent, type ClientRequest, type IncomingMessage, type ServerResponse, get as plainGet } from 'node:http'
 import { type RequestOptions, get as secureGet } from 'node:https'
 import { type Socket, isIP } from 'node:net'
-import { memberAddress, WORDINGS } from '../../base/index.js'
+import { memberAddress } from '../../base/index.js'
 import type { Clock, Timer } from '../../env/index.js'
 import { type HttpOptions, type HttpResponse, plainAgent, requestMember, secureAgent } from '../http-client.js'
 import { ONLY_HTTP1 } from '../http2/index.js'
 import { socketLookup } from '../name-lookup.js'
 import { peerRequestOptions } from '../tls/peer-tls.js'
-import { requestFailure } from './dial-failure.js'
+import { type DialCause, TunnelFailed, requestFailure } from './dial-failure.js'
 import { PEER_LIMITS } from './limits.js'
 import type { PeerNetworkOptions, TunnelServer } from './options.js'
 import { type TunnelTransport, Tunnel } from './tunnel.js'
@@ -35,7 +35,7 @@ const OCTETS = 'application/octet-stream'
 
 const BYPASS = 'let the proxy forward TCP, or advertise a URL that bypasses it'
 
-const tunnelFailure = (cause: string, reason: string): string => `${cause}, and ${WORDINGS.tunnelFailed}: ${reason}`
+const tunnelFailure = (cause: string, reason: string): string => `${cause}, and the tunnel through it failed: ${reason}`
 
 /** Returns the error text for a tunnel that timed out. `cause` says why the tunnel was used. */
 export const tunnelTimeoutText = (cause = ONLY_HTTP1): string =>
@@ -46,9 +46,6 @@ function statusFailure(status: number): string {
   if (status === 413) return `status 413; let the proxy accept request bodies of 1 MiB`
   return `status ${status}; the member must run quorate, and the proxy must forward ${TUNNEL_PATH}; or ${BYPASS}`
 }
-
-/** Tells whether a failure came from a server without tunnels, such as etcd. */
-export const lacksTunnel = (failure: string): boolean => failure.endsWith(statusFailure(404))
 
 type TunnelOptions = Pick<PeerNetworkOptions, 'clock' | 'sockets' | 'tls' | 'localAddress'>
 
@@ -101,7 +98,8 @@ class DialedTunnel implements TunnelTransport {
       response.on('error', () => this.#fail('unexpected EOF'))
       const { statusCode = 0, headers } = response
       const id = headers[TUNNEL]
-      if (statusCode !== 200 || typeof id !== 'string') return this.#fail(statusFailure(statusCode))
+      if (statusCode !== 200 || typeof id !== 'string')
+        return this.#fail(statusFailure(statusCode), statusCode === 404 ? 'no-tunnel' : 'tunnel')
       this.#id = id
       let skipBytes = LEAD.length
       response.on('data', (data: Buffer) => {
@@ -194,8 +192,8 @@ class DialedTunnel implements TunnelTransport {
     }
   }
 
-  #fail(reason: string): void {
-    this.#tunnel.destroy(new Error(tunnelFailure(this.#cause, reason)))
+  #fail(reason: string, cause: DialCause = 'tunnel'): void {
+    this.#tunnel.destroy(new TunnelFailed(tunnelFailure(this.#cause, reason), cause))
   }
 }
 

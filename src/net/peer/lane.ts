@@ -12,8 +12,9 @@
 // were dropped.
 
 import { type HistoryName, type MemberId, hexId, errorText, parseHistoryName } from '../../base/index.js'
-import type { LinkProbe, Timer } from '../../env/index.js'
+import type { LinkProbe, Timer, LogFields } from '../../env/index.js'
 import { quoratepeer, type raftpb } from '../../proto/index.js'
+import type { DialCause, DialFailure } from './dial-failure.js'
 import { DialedCallback } from './callback.js'
 import { WARNING_REPEAT_MS } from './throttled-warnings.js'
 import type { NetworkHooks, PeerContext, Route } from './context.js'
@@ -38,9 +39,9 @@ export interface LaneOwner {
   /** Called when the member itself has responded to a dial, with any code. */
   onResponded(lane: Lane, route: Route, ack: quoratepeer.HelloAck): void
   /** Called when a dial has failed. `hasResponded`: the member itself has refused it. */
-  onFailed(lane: Lane, route: Route, reason: string, hasResponded: boolean): void
+  onFailed(lane: Lane, route: Route, failure: DialFailure, hasResponded: boolean): void
   /** Called when an open lane broke. */
-  onBroken(lane: Lane, reason: string): void
+  onBroken(lane: Lane, failure: DialFailure): void
   /** Tells whether the process that sent `ack` runs a release that is too old. */
   isOlder(ack: quoratepeer.HelloAck): boolean
   onRoundTrip(seconds: number, driftMs: number): void
@@ -112,7 +113,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   #isReported = false
   #complaint = ''
   #complainedMs = 0
-  #failure = ''
+  #failure: DialFailure = { text: '' }
   #wasUncarried = false
   #wasSilent = false
 
@@ -142,7 +143,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   }
 
   /** Reason why the lane is not open: the last failed dial, or its end. Empty at first. */
-  get failure(): string {
+  get failure(): DialFailure {
     return this.#failure
   }
 
@@ -397,10 +398,10 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     if (code === PeerCode.MEMBER_REMOVED) {
       this.#fail(text, PEER_LIMITS.refusedRedialMs)
       this.#hooks.onRemoved()
-    } else this.#fail(text, delayMs)
+    } else this.#fail(text, delayMs, false, code === PeerCode.CLOSING ? 'closing' : undefined)
   }
 
-  #complain(message: string, fields: Readonly<Record<string, unknown>>): void {
+  #complain(message: string, fields: LogFields): void {
     const nowMs = this.#context.nowMs()
     if (this.#complaint === message && nowMs - this.#complainedMs < WARNING_REPEAT_MS) return
     this.#complaint = message
@@ -408,10 +409,10 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     this.#context.options.logger.warn(message, { 'local-member-id': hexId(this.#context.options.memberId), ...fields })
   }
 
-  #fail(reason: string, delayMs: number, isSilent = false): void {
+  #fail(reason: string, delayMs: number, isSilent = false, known?: DialCause): void {
     if (this.#state !== 'open' && this.#state !== 'dialing') return
     const wasOpen = this.#state === 'open'
-    this.#failure = reason
+    this.#failure = { text: reason, cause: known ?? (isSilent && this.isOverHttp1 ? 'tunnel' : this.#channel?.cause) }
     this.#wasSilent = isSilent
     this.#wasUncarried = this.#call?.isUncarried === true
     this.#channel?.cut()
@@ -420,14 +421,14 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     if (!wasOpen) this.#routePos++
     if (wasOpen || dropped > 0) this.#drop(dropped)
     this.#redial = this.#context.redials.after(this.#context.jittered(delayMs), this.#route!.url, () => this.start())
-    if (!wasOpen) return this.#owner.onFailed(this, this.#route!, reason, this.#ack !== undefined)
+    if (!wasOpen) return this.#owner.onFailed(this, this.#route!, this.#failure, this.#ack !== undefined)
     this.#context.options.logger.warn('lost TCP streaming connection with remote peer', {
       'stream-writer-type': this.#kind.name,
       'local-member-id': hexId(this.#context.options.memberId),
       'remote-peer-id': hexId(this.#owner.id),
       error: reason,
     })
-    this.#owner.onBroken(this, reason)
+    this.#owner.onBroken(this, this.#failure)
   }
 
   /**

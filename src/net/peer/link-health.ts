@@ -3,6 +3,7 @@
 
 import { type MemberId, formatMs, hexId } from '../../base/index.js'
 import type { PeerContext } from './context.js'
+import type { DialFailure } from './dial-failure.js'
 
 /** Clock difference to another member above which a warning is logged, as in etcd. */
 const DRIFT_MAX_MS = 1000
@@ -36,7 +37,7 @@ export class LinkHealth {
   }
 
   /** Marks the link as down, and logs `failure`. Pass undefined if the link was closed on purpose. */
-  deactivate(failure: string | undefined): void {
+  deactivate(failure: DialFailure | undefined): void {
     if (this.#activeSinceMs === undefined) return
     this.#activeSinceMs = undefined
     const instruments = this.#context.metrics.of(this.#id)
@@ -45,7 +46,8 @@ export class LinkHealth {
     if (failure === undefined) return
     this.#context.options.logger.warn('peer became inactive (message send to peer failed)', {
       'peer-id': hexId(this.#id),
-      error: failure,
+      error: failure.text,
+      ...(failure.cause !== 'closing' && { event: 'peer-down' }),
     })
   }
 

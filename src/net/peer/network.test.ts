@@ -143,6 +143,11 @@ t.test('a broken link is reported once, drops messages, and reconnects', async (
   t.equal(a.metrics.of('etcd_network_active_peers', '1', '2'), 0)
   t.equal(a.metrics.of('etcd_network_disconnected_peers_total', '1', '2'), 1)
   t.equal(a.log.count('peer became inactive (message send to peer failed)'), 1)
+  t.notOk(
+    a.log.lines.some(({ fields }) => fields['event'] === 'peer-down'),
+    'a clean stop needs no action',
+  )
+  await until(() => a.network.linkInspector!.links()[0]!.dialCause === 'refused')
 
   const again = await startMember(2, { port: b.port })
   t.teardown(() => again.close())

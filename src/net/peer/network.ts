@@ -296,6 +296,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkInspector, NetworkHooks
     this.#context.options.logger.warn(
       'another process runs with the ID of this member (cloned data directory?); ' +
         'until it restarts, this one is reached only at its listed peer URLs',
+      { event: 'data-at-risk' },
     )
     this.#admitted.endDetours()
   }

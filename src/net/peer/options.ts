@@ -17,6 +17,7 @@ import type {
 import type { quoratepeer, raftpb } from '../../proto/index.js'
 import type { Sockets } from '../sockets.js'
 import type { PeerDialTls } from '../tls/peer-tls.js'
+import type { DialCause } from './dial-failure.js'
 
 /** The gRPC server of the peer port. */
 export interface TunnelServer {
@@ -32,6 +33,7 @@ export interface LinkReport {
   readonly works: boolean
   /** Reason why this member cannot dial the listed URLs of the other one; empty when it can, or has not tried yet. */
   readonly dialError: string
+  readonly dialCause?: DialCause | undefined
   /** For an etcd member: why our HTTP/1.1 tunnel might not reach it after its migration to quorate; otherwise empty. */
   readonly tunnelError?: string
   /** Route in use instead of the listed URLs: another URL, or `callback`. Empty without one. */

@@ -5,6 +5,7 @@ import { type MemberId, hexId } from '../../base/index.js'
 import type { LinkProbe } from '../../env/index.js'
 import type { quoratepeer, raftpb } from '../../proto/index.js'
 import type { NetworkHooks, PeerContext, Route } from './context.js'
+import type { DialFailure } from './dial-failure.js'
 import { TunnelFallback } from './fallback.js'
 import { PeerCode, areUrls } from './handshake.js'
 import { identify } from './identify.js'
@@ -90,13 +91,14 @@ export class Peer implements LaneOwner, RoutesOwner {
 
   get report(): LinkReport {
     const hello = this.#hooks.controlOf(this.id)?.hello
-    const { detour, failure } = this.#routes
+    const { detour, failure, cause } = this.#routes
     const isActive = this.activeSinceMs !== undefined
     return {
       id: this.id,
       isEtcd: false,
       works: isActive && hello !== undefined,
-      dialError: failure || (isActive ? '' : this.#control.failure),
+      dialError: failure || (isActive ? '' : this.#control.failure.text),
+      dialCause: failure !== '' || isActive ? cause : this.#control.failure.cause,
       detour: isActive && detour !== undefined ? nameOf(detour) : '',
       dialedAt: hello === undefined || (hello.isDetour && hello.dialedUrl === '') ? undefined : hello.dialedUrl,
       isDuplicate: this.#duplicateSinceMs !== undefined || this.#context.isCopy,
@@ -181,7 +183,7 @@ export class Peer implements LaneOwner, RoutesOwner {
     const isOld = nowMs - (this.activeSinceMs ?? nowMs) >= UNHEALTHY_LOG_INTERVAL_MS
     const { failure } = this.#routes
     // If a proxy may have dropped the gRPC dial, log the route's failure, which has both that error and the tunnel's.
-    const last = (this.#control.wasUncarried && failure) || this.#control.failure
+    const last = (this.#control.wasUncarried && failure) || this.#control.failure.text
     if (!this.#control.isOpen) this.#health.reportUnhealthy(this.urls, last)
     else if (failure !== '') this.#health.reportUnhealthy(this.urls, failure)
     else if (!this.#hooks.hears(this.id) && isOld) this.#health.reportUnhealthy(this.urls, UNHEARD)
@@ -259,23 +261,23 @@ export class Peer implements LaneOwner, RoutesOwner {
     if (nowMs - (this.#duplicateSinceMs ?? nowMs) > 2 * this.#context.readTimeoutMs) this.#hooks.onCopy()
   }
 
-  onFailed(lane: Lane, route: Route, reason: string, hasResponded: boolean): void {
+  onFailed(lane: Lane, route: Route, failure: DialFailure, hasResponded: boolean): void {
     if (lane !== this.#control) return
     if (!hasResponded) this.liveness.onDialFailed(lane.wasSilent)
     // The link may still count as active, because a change of route redials without deactivating it.
-    this.#health.deactivate(reason)
+    this.#health.deactivate(failure)
     if (!hasResponded) {
       this.#duplicateSinceMs = undefined
-      if (this.#fallback.onFailed(route, reason, lane.wasUncarried)) return this.queries.reroute()
+      if (this.#fallback.onFailed(route, failure.text, lane.wasUncarried)) return this.queries.reroute()
     }
-    if (!hasResponded || route.isDetour) this.#routes.onFailed(route, reason)
+    if (!hasResponded || route.isDetour) this.#routes.onFailed(route, failure)
   }
 
-  onBroken(lane: Lane, reason: string): void {
+  onBroken(lane: Lane, failure: DialFailure): void {
     if (lane !== this.#control) return
     const { options } = this.#context
     const openMs = this.#context.nowMs() - (this.activeSinceMs ?? Infinity)
-    this.#health.deactivate(reason)
+    this.#health.deactivate(failure)
     // For fast failover, redial at once: a refused dial shows that the process has ended. A lane that broke right after
     // opening waits as usual, to avoid a busy loop.
     if (options.failsOverFast === true && openMs >= PEER_LIMITS.redialMs) this.start()

@@ -23,10 +23,10 @@ import {
 import { quoratepeer } from '../../proto/index.js'
 import { PreparedField } from '../hpack/index.js'
 import { PeerContext, type Route } from './context.js'
+import type { DialCause } from './dial-failure.js'
 import { DialedCall } from './dialed-call.js'
 import type { DialedChannel } from './dialed-channel.js'
 import { PeerCode, REMOVED_TEXT, codeText } from './handshake.js'
-import { lacksTunnel } from './http-tunnel.js'
 import { identifyPeerOnRoute, grpcNotForwardedText } from './identify.js'
 import { PEER_LIMITS } from './limits.js'
 import type { HistoryJudge, PeerNetworkOptions } from './options.js'
@@ -100,6 +100,8 @@ const idOf = (text: string | undefined): bigint | undefined =>
 export class QueryLane {
   /** Whether the last finished query may have been dropped by a proxy (`DialedCall.isUncarried`). */
   wasUncarried = false
+  /** Why the connection of the last finished query has failed, if it has. */
+  lastCause: DialCause | undefined
   readonly #context: PeerContext
   readonly #routes: () => readonly Route[]
   readonly #metadata: readonly PreparedField[]
@@ -165,6 +167,7 @@ export class QueryLane {
         onWritable: () => undefined,
         onEnd: (message, code) => {
           this.wasUncarried = call.isUncarried
+          this.lastCause = connection.channel.cause
           settle()
           if (code === Code.unavailable) this.#hangUp(connection)
           if (code !== Code.ok)
@@ -258,7 +261,8 @@ export async function queryPeer<Req, Res>(
   try {
     return await query().catch(async (error: Error) => {
       // etcd 3.7 has neither gRPC nor our tunnel on its peer port. Report UNIMPLEMENTED, as earlier etcd versions do.
-      if (lacksTunnel(error.message)) throw new PeerUnavailable(error.message, { cause: { code: Code.unimplemented } })
+      if (lane.lastCause === 'no-tunnel')
+        throw new PeerUnavailable(error.message, { cause: { code: Code.unimplemented } })
       if (!lane.wasUncarried) throw error
       // Repeat the query only if the tunnel reaches the member and gRPC does not.
       const isAt = async (route: Route) => typeof (await identifyPeerOnRoute(context, route)).identity !== 'string'

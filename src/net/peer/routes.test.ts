@@ -21,7 +21,7 @@ function make(listed: string[], others: string[] = []) {
       await new Promise(setImmediate)
     }
   }
-  const fail = (pos = 0): void => routes.onFailed(routes.current[pos]!, 'refused')
+  const fail = (pos = 0): void => routes.onFailed(routes.current[pos]!, { text: 'refused' })
   return { routes, world, wait, fail, urls: () => routes.current.map(({ url }) => url) }
 }
 

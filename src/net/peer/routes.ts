@@ -9,6 +9,7 @@
 // an outdated one never delays a link.
 
 import type { Route } from './context.js'
+import type { DialCause, DialFailure } from './dial-failure.js'
 import { PEER_LIMITS } from './limits.js'
 
 /** etcd's default of --initial-advertise-peer-urls, which says nothing about where a member is. */
@@ -30,7 +31,7 @@ export class Routes {
   #listed: readonly Route[] = []
   #detour: Route | undefined
   /** Why each listed URL has failed. Cleared when the member responds at one of them. */
-  readonly #failures = new Map<string, string>()
+  readonly #failures = new Map<string, DialFailure>()
   #probes = 0
   #isProbing = false
   #probedMs = Number.NEGATIVE_INFINITY
@@ -51,7 +52,12 @@ export class Routes {
 
   /** Why the member cannot be reached at its listed URLs; empty until all of them have failed. */
   get failure(): string {
-    return this.#isLost() ? [...this.#failures.values()].join('; ') : ''
+    return this.#isLost() ? [...this.#failures.values()].map(({ text }) => text).join('; ') : ''
+  }
+
+  /** Cause of the last part of `failure`. */
+  get cause(): DialCause | undefined {
+    return this.#isLost() ? [...this.#failures.values()].at(-1)?.cause : undefined
   }
 
   #isLost(): boolean {
@@ -72,10 +78,10 @@ export class Routes {
   }
 
   /** A dial on `route` did not lead to the member. */
-  onFailed(route: Route, reason: string): void {
+  onFailed(route: Route, failure: DialFailure): void {
     if (route === this.#detour) return this.#take(undefined)
     if (!this.#listed.includes(route)) return
-    this.#failures.set(route.url, reason)
+    this.#failures.set(route.url, failure)
     if (this.#isLost() && this.#detour === undefined) this.#take(this.#owner.callback())
   }
 
@@ -116,7 +122,10 @@ export class Routes {
     } else if (failure === undefined) {
       this.#failures.clear()
       this.#take(undefined)
-    } else if (this.#detour !== undefined) this.#failures.set(route.url, failure)
+    } else if (this.#detour !== undefined && failure !== this.#failures.get(route.url)?.text) {
+      // A probe reports no cause, so the lane's stays while the text does.
+      this.#failures.set(route.url, { text: failure })
+    }
   }
 
   #take(detour: Route | undefined): void {

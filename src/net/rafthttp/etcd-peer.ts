@@ -3,6 +3,7 @@
 import type { ServerResponse } from 'node:http'
 import type { MemberId } from '../../base/index.js'
 import { raftpb } from '../../proto/index.js'
+import type { DialFailure } from '../peer/dial-failure.js'
 import { LinkHealth, UNHEALTHY_LOG_INTERVAL_MS } from '../peer/link-health.js'
 import type { LinkReport } from '../peer/options.js'
 import { versionFromHeaders } from './headers.js'
@@ -44,7 +45,7 @@ export class EtcdPeer implements EtcdStreamOwner {
   #triedMs: number
   #probedMs = Number.NEGATIVE_INFINITY
   #complainedMs: number
-  #failure = ''
+  #failure: DialFailure = { text: '' }
   #tunnelError = 'its URL has not responded to a probe yet'
 
   constructor(
@@ -92,7 +93,8 @@ export class EtcdPeer implements EtcdStreamOwner {
       isEtcd: true,
       works: isDialed || isHeard,
       detour: '',
-      dialError: isDialed ? '' : this.#failure,
+      dialError: isDialed ? '' : this.#failure.text,
+      dialCause: isDialed ? undefined : this.#failure.cause,
       tunnelError: this.#tunnelError,
       dialedAt: isHeard ? '' : undefined,
       isDuplicate: this.#parts.context.isCopy,
@@ -156,7 +158,7 @@ export class EtcdPeer implements EtcdStreamOwner {
     }
     if (this.activeSinceMs !== undefined || nowMs - this.#complainedMs < UNHEALTHY_LOG_INTERVAL_MS) return
     this.#complainedMs = nowMs
-    this.#health.reportUnhealthy(this.urls.all, this.#failure)
+    this.#health.reportUnhealthy(this.urls.all, this.#failure.text)
   }
 
   #try(nowMs: number, isLinked: boolean): void {
@@ -198,9 +200,9 @@ export class EtcdPeer implements EtcdStreamOwner {
     if (kind === 'message') this.#health.activate()
   }
 
-  onBroken(kind: StreamKind, reason: string): void {
-    this.#failure = reason
-    if (kind === 'message') this.#health.deactivate(reason)
+  onBroken(kind: StreamKind, failure: DialFailure): void {
+    this.#failure = failure
+    if (kind === 'message') this.#health.deactivate(failure)
     // This dial only tested whether the member runs etcd. Stop the reader's own retries; `#try` repeats the test.
     if (!this.#isEtcd) this.#readers[kind].stop()
   }

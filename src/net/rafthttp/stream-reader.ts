@@ -12,7 +12,13 @@ import type { Timer } from '../../env/index.js'
 import { MalformedMessage, type raftpb } from '../../proto/index.js'
 import type { ThrottledWarnings } from '../peer/throttled-warnings.js'
 import type { PeerContext } from '../peer/context.js'
-import { closedAfterTlsText, requestFailure } from '../peer/dial-failure.js'
+import {
+  type DialCause,
+  type DialFailure,
+  closedAfterTlsText,
+  failureOf,
+  requestFailure,
+} from '../peer/dial-failure.js'
 import { REMOVED_TEXT } from '../peer/handshake.js'
 import { PEER_LIMITS } from '../peer/limits.js'
 import type { Dialer } from './dialer.js'
@@ -32,7 +38,7 @@ export interface EtcdStreamOwner {
   onMessages(messages: readonly raftpb.Message[]): void
   onOpen(kind: StreamKind): void
   /** Called when an open stream has ended, or a dial has failed. */
-  onBroken(kind: StreamKind, reason: string): void
+  onBroken(kind: StreamKind, failure: DialFailure): void
   /** Called when a response shows whether the member speaks etcd's protocol or quorate's. */
   onProtocol(isEtcd: boolean): void
   /** A member of our cluster reports that this member was removed. */
@@ -114,7 +120,8 @@ export class EtcdStreamReader {
       // A reset right after the TLS handshake counts as a refused certificate: if the member now runs quorate, it
       // refuses without a TLS alert.
       const isRefused = isSecured && !this.#isOpen && error.code === 'ECONNRESET'
-      if (isCurrent()) this.#fail(isRefused ? closedAfterTlsText(undefined) : requestFailure(error))
+      const { text, cause } = failureOf(error, isRefused ? closedAfterTlsText(undefined) : requestFailure(error))
+      if (isCurrent()) this.#fail(text, cause)
     })
     request.on('response', (response) => {
       response.on('error', () => undefined) // 'close' follows
@@ -181,11 +188,15 @@ export class EtcdStreamReader {
             ? 'request sent was ignored by remote peer due to server version incompatibility'
             : 'request sent was ignored by remote peer'
       const fields = { ...local, 'remote-peer-cluster-id': cluster, error: text }
-      warnings.warn(`${text} ${this.#owner.id}`, message, fields)
+      warnings.warn(
+        `${text} ${this.#owner.id}`,
+        message,
+        text === 'cluster ID mismatch' ? { ...fields, event: 'data-at-risk' } : fields,
+      )
     }
   }
 
-  #fail(reason: string): void {
+  #fail(reason: string, cause?: DialCause): void {
     const { context } = this.#parts
     const wasOpen = this.#isOpen
     this.#hangUp()
@@ -194,7 +205,7 @@ export class EtcdStreamReader {
       context.options.logger.warn('lost TCP streaming connection with remote peer', fields)
     } else this.#owner.urls.leave(this.#url)
     this.#redial = context.redials.after(context.jittered(PEER_LIMITS.redialMs), this.#url, () => this.#dial())
-    this.#owner.onBroken(this.#kind, reason)
+    this.#owner.onBroken(this.#kind, { text: reason, cause })
   }
 
   #hangUp(): void {

@@ -1,7 +1,7 @@
 // A certificate revocation list in a file (DER or PEM). It is decoded after each change, spread over several turns.
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { PEM_COMMENTED_OUT, asError, pemFailureHint, readPem } from '../../base/index.js'
+import { asError, pemFailureHint, readPem } from '../../base/index.js'
 import { FILE_BYTES_MAX, fileStamp, readOperatorFileSync } from '../../files/index.js'
 import { MalformedDer, revokedSerialsIn } from '../../trust/index.js'
 
@@ -29,7 +29,7 @@ function* serialsOfFile(bytes: Buffer): Generator<string, void> {
   // PEM has a lower size limit, because it is decoded in one go and blocks the event loop.
   if (bytes.length > FILE_BYTES_MAX) throw new Error(`${MALFORMED} (above ${FILE_BYTES_MAX} bytes it must be in DER)`)
   const pem = readPem(bytes)
-  const broken = pem.skipped.find((cause) => !cause.endsWith(PEM_COMMENTED_OUT))
+  const broken = pem.skipped.find((cause) => !pem.commentedOut.includes(cause))
   if (broken !== undefined) throw new Error(`${MALFORMED} (skipped the block at ${broken})`)
   const lists = pem.blocks.filter(({ type }) => type === 'X509 CRL')
   if (lists.length === 0)

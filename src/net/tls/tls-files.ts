@@ -3,7 +3,6 @@
 import { type KeyObject, X509Certificate, createPrivateKey } from 'node:crypto'
 import { createSecureContext } from 'node:tls'
 import {
-  PEM_COMMENTED_OUT,
   type Pem,
   type PemBlock,
   asError,
@@ -58,7 +57,7 @@ export const trustedCas = (path: string, logger: TlsLogger = silentLogger): (() 
     const error = new Error(`the file holds no certificate${pemFailureHint(file)}`)
     // On a reload, a file without certificates may be half written, so the old CAs stay. But if its CAs are commented
     // out, the operator wants them gone.
-    if (isReload && !file.skipped.some((cause) => cause.endsWith(PEM_COMMENTED_OUT))) throw error
+    if (isReload && file.commentedOut.length === 0) throw error
     logger.warn('the CA file trusts nobody', { file: path, error })
     return cas
   })

@@ -164,11 +164,23 @@ export function linksPage(
 ): LinksBody {
   const { reportedVersion } = member.cluster
   const { witness } = member
-  const links = linkInspector?.links().map(({ id, isEtcd, works, dialError, tunnelError = '', detour, dialedAt }) => {
-    const { name = '', peerUrls: urls = [] } = member.state.membership.get(id) ?? {}
-    const link = { id: hexId(id), name, urls, isEtcd, works, dialError, detour, dialsUs: dialedAt !== undefined }
-    return tunnelError === '' ? link : { ...link, tunnelError }
-  })
+  const links = linkInspector
+    ?.links()
+    .map(({ id, isEtcd, works, dialError, dialCause, tunnelError = '', detour, dialedAt }) => {
+      const { name = '', peerUrls: urls = [] } = member.state.membership.get(id) ?? {}
+      const link = {
+        id: hexId(id),
+        name,
+        urls,
+        isEtcd,
+        works,
+        dialError,
+        ...(dialCause && { dialCause }),
+        detour,
+        dialsUs: dialedAt !== undefined,
+      }
+      return tunnelError === '' ? link : { ...link, tunnelError }
+    })
   const nameOf = (id: MemberId): string => member.state.membership.get(id)?.name || hexId(id)
   const textOf = ({ origin, history }: PeerOrigin): string => originText(origin, history)
   const originMismatches = (linkInspector?.links() ?? []).flatMap(({ id, otherOrigin }) =>

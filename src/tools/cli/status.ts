@@ -37,7 +37,7 @@ import { CommandFailed, type Subcommand, exitWith, refuseArguments, runSubcomman
 import { ConnectivityGraph, type MemberConnectivity } from './common/status-links.js'
 import { etcdQuestions, reasonsNotToMix } from './common/status-older-etcd.js'
 import { reasonsNotToReplace } from './common/status-replacing.js'
-import { type ClusterState, type MemberState, HEALTH_UNKNOWN_PREFIX, statusText } from './common/status-text.js'
+import { type ClusterState, type MemberState, statusText } from './common/status-text.js'
 import { tlsAdvice } from './common/status-tls.js'
 
 const command: Subcommand = {
@@ -86,7 +86,7 @@ type ListedMember = Pick<etcdserverpb.Member, 'id' | 'name' | 'isLearner'> & {
 }
 
 /** Result of querying one member. */
-interface Probe extends Partial<Pick<MemberFailure, 'isOtherMember' | 'isWrongAddress'>> {
+interface Probe extends Partial<Pick<MemberFailure, 'isOtherMember' | 'isWrongAddress' | 'hasExpiredCertificate'>> {
   /** URLs that were tried, and the settings for them. */
   readonly urls: readonly string[]
   readonly options: CliConnectionOptions
@@ -460,17 +460,18 @@ const unlistedState = (endpoint: string, probe: Probe): MemberState => {
 }
 
 /** Mentions an expired certificate in the final error line, which is often all that a script keeps. */
-function expiryNote(members: readonly MemberState[]): string {
-  const hasExpired = ({ problem, problems = [] }: MemberState): boolean =>
-    problem.includes(' expired at ') || problems.some(({ name }) => name === 'certificate-expired')
-  return members.some(hasExpired) ? '; a certificate has expired' : ''
+function expiryNote(members: readonly MemberState[], probes: readonly Probe[]): string {
+  const hasExpired =
+    probes.some(({ hasExpiredCertificate }) => hasExpiredCertificate === true) ||
+    members.some(({ problems = [] }) => problems.some(({ name }) => name === 'certificate-expired'))
+  return hasExpired ? '; a certificate has expired' : ''
 }
 
 /** Returns the error line for members of unknown health. It repeats the first reason, which is wrapped in the table. */
 function uncheckedText(members: readonly MemberState[]): string {
   const [first, ...more] = members.filter(({ health }) => health === 'unknown')
   if (first === undefined) return ''
-  return `${HEALTH_UNKNOWN_PREFIX} ${first.name || first.endpoint}${more.length > 0 ? ` and ${more.length} more` : ''}: ${first.problem}`
+  return `cannot check ${first.name || first.endpoint}${more.length > 0 ? ` and ${more.length} more` : ''}: ${first.problem}`
 }
 
 const ALARM = /^memberID:(\d+) alarm:(\w+)/
@@ -501,11 +502,11 @@ const clusterOf = (
   const lostQuorum = hasLeader ? undefined : graph.lostQuorum
   const refusing = members.filter(({ problems }) => problems?.some(refusesWrites))
   const [limited] = members.flatMap(({ name, id, waits }) =>
-    waits.filter(({ task }) => task === 'accept more data').map(({ why }) => `at ${name || id}, ${why}`),
+    waits.filter(({ code }) => code === 'size-limit').map(({ why }) => `at ${name || id}, ${why}`),
   )
   const trouble =
     unhealthy.length > 0
-      ? `${unhealthy.length} of ${members.length} members ${unhealthy.length === 1 ? 'is' : 'are'} not healthy${expiryNote(members)}`
+      ? `${unhealthy.length} of ${members.length} members ${unhealthy.length === 1 ? 'is' : 'are'} not healthy${expiryNote(members, probes)}`
       : alarms.length > 0
         ? `alarm ${alarms.map(({ alarm }) => alarm).join(', ')}`
         : leaders.size > 1
@@ -524,6 +525,7 @@ const clusterOf = (
   return {
     clusterId,
     healthy: problem === '',
+    ...(problem !== '' && problem === uncheckedText(members) && { isHealthUnknown: true }),
     problem,
     alarms,
     members,

@@ -84,7 +84,8 @@ const jsonOf = (text: string): unknown => {
   }
 }
 
-export const parseJournalResponse = (value: unknown): JournalResponse => parseJournal(value, sanitizeForTerminal)
+/** The codes of waits and links may be those of a later release, which then equal none of ours. */
+export const parseJournalResponse = (value: unknown) => parseJournal(value, sanitizeForTerminal) as JournalResponse
 
 /** Returns the members that a /quorate/journal response names. */
 export const membersInJournal = ({ members = [] }: JournalResponse): readonly ReportedMember[] =>

@@ -148,7 +148,7 @@ t.test('a member may be replaced only if nothing relies on it', async (t) => {
   const cases: readonly (readonly [string, Scene, RegExp])[] = [
     ['b', withLinks({}), /^$/],
     ['b', withLinks({ dialError: 'i/o timeout' }), /^a cannot dial b at b: i\/o timeout; .*firewall/],
-    ['b', withLinks({ dialError: 'lookup b: no such host' }), /no such host; let a resolve the name/],
+    ['b', withLinks({ dialError: 'any words', dialCause: 'lookup' }), /any words; let a resolve the name/],
     ['b', withLinks({ dialsUs: false }), /^b cannot dial a at a: it does not report why/],
     ['b', withLinks({ tunnelError: '403' }), /^a may not reach b once that runs quorate: 403/],
     ['b', { names: 'abc', changes: { ...etcd, a: ETCD } }, /^$/],

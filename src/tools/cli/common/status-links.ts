@@ -30,6 +30,8 @@ export interface BrokenLink {
   readonly to: string
   readonly urls: readonly string[]
   readonly error: string
+  /** Code of the error, if the member reports one. */
+  readonly cause?: string
   /** Whether messages travel in both directions nevertheless. */
   readonly works: boolean
   /** Route that messages take instead: another URL, or `callback`; empty if there is none. */
@@ -72,7 +74,13 @@ export class ConnectivityGraph {
         const isUndialed = from.answers && from.links === undefined && other?.dialsUs === false
         const error = own?.dialError ?? (isUndialed ? NOT_REPORTED : '')
         if (error === '') return []
-        const link = { from: from.name, to: to.name, urls: own?.urls ?? to.peerUrls, error }
+        const link = {
+          from: from.name,
+          to: to.name,
+          urls: own?.urls ?? to.peerUrls,
+          error,
+          ...(own?.dialCause !== undefined && { cause: own.dialCause }),
+        }
         return [{ ...link, works: this.#state(from, to) === 'works', detour: own?.detour ?? '' }]
       }),
     )

@@ -4,7 +4,6 @@
 // others have a quorum without it, and no link depends on connections that it opens. A link that only one side can dial
 // is healthy, but fails this check: members that are replaced later, with the same settings, will fail alike.
 
-import { WORDINGS } from '../../../base/index.js'
 import { ConnectivityGraph, type MemberConnectivity } from './status-links.js'
 
 /** Returns the reasons against replacing the member with this name or ID, each with its remedy. */
@@ -13,7 +12,8 @@ export function reasonsNotToReplace(members: readonly MemberConnectivity[], name
   if (member === undefined) return [`no member has this name or ID; name one that the status lists`]
   const graph = new ConnectivityGraph(members)
   const undialed = graph.broken.map(
-    ({ from, to, urls, error }) => `${from} cannot dial ${to} at ${urls.join(', ')}: ${error}${remedyOf(from, error)}`,
+    ({ from, to, urls, error, cause }) =>
+      `${from} cannot dial ${to} at ${urls.join(', ')}: ${error}${remedyOf(from, cause)}`,
   )
   const untunneled = members.flatMap(({ name, links = [] }) =>
     links
@@ -32,10 +32,10 @@ export function reasonsNotToReplace(members: readonly MemberConnectivity[], name
   return [...obstacles, `the cluster ${verb} on ${member.name}: ${canStopReason}${remedy}`]
 }
 
-function remedyOf(from: string, error: string): string {
-  if (/\b(?:tls|x509): /.test(error)) return '; check the peer certificates and --peer-trusted-ca-file of both'
+function remedyOf(from: string, cause: string | undefined): string {
+  if (cause === 'tls') return '; check the peer certificates and --peer-trusted-ca-file of both'
   // The error text of a failed tunnel already includes a remedy.
-  if (error.includes(WORDINGS.tunnelFailed)) return ''
-  if (/\blookup |no such host/.test(error)) return `; let ${from} resolve the name, or run "etcdctl member update"`
+  if (cause === 'tunnel' || cause === 'no-tunnel') return ''
+  if (cause === 'lookup') return `; let ${from} resolve the name, or run "etcdctl member update"`
   return '; check that it runs, and the firewall or proxy, or correct the URL with "etcdctl member update"'
 }

@@ -57,6 +57,8 @@ export interface MemberState extends Partial<CanStopResult>, ProblemsAndBackup {
 export interface ClusterState {
   readonly clusterId: string
   readonly healthy: boolean
+  /** Set if the only problem is that some members could not be checked. */
+  readonly isHealthUnknown?: boolean
   readonly problem: string
   readonly alarms: readonly { readonly alarm: string; readonly member: string }[]
   readonly members: readonly MemberState[]
@@ -80,15 +82,10 @@ const DAY_MS = 86_400_000
 const GAP = '  '
 const COLOURS = { ok: 'green', down: 'red', waiting: 'yellow', new: 'yellow', ill: 'red', unknown: 'yellow' } as const
 
-/** Prefix of `ClusterState.problem` when the health could not be determined, as opposed to a known failure. */
-export const HEALTH_UNKNOWN_PREFIX = 'cannot check'
-
 export const statusText = (state: ClusterState, terminal: Terminal): string => {
   const paint: Paint = (style, text) => (terminal.colours ? styleText(style, text, { validateStream: false }) : text)
   const { members, alarms } = state
-  const verdict = state.problem.startsWith(HEALTH_UNKNOWN_PREFIX)
-    ? paint('yellow', 'health unknown')
-    : paint('red', 'not healthy')
+  const verdict = state.isHealthUnknown === true ? paint('yellow', 'health unknown') : paint('red', 'not healthy')
   const named = members.map((member) => ({ ...member, name: titleOf(member) }))
   const problems = clusterProblems(named)
   const title = state.healthy ? paint(problems.length === 0 ? 'green' : 'yellow', 'healthy') : verdict
