@@ -72,4 +72,4 @@ export const ORIGIN_REMEDY =
   'stop each member that has the wrong data. If it has the right data elsewhere, as on a disk that is not mounted, start it ' +
   'on that. Otherwise move its data directory and the files in any --wal-dir away; then start it with ' +
   '--initial-cluster-state=join and the others in --initial-cluster if they have a quorum, or else restore it from the ' +
-  `same snapshot as they were (${ORIGIN_RUNBOOK})`
+  `same snapshot as they were, with --bump-revision=0 if their revision was not raised (${ORIGIN_RUNBOOK})`

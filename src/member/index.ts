@@ -73,7 +73,12 @@ export {
   receivedPointOf,
 } from './snapshot/stores.js'
 export { SwitchedBackend } from './snapshot/switched-backend.js'
-export type { LocalClusterRecords, SurvivingLogExtent, RemovalCause } from './cluster/local-cluster-records.js'
+export {
+  type LocalClusterRecords,
+  type SurvivingLogExtent,
+  type RemovalCause,
+  parseRemovalCause,
+} from './cluster/local-cluster-records.js'
 export type { MeasuredDiskSpace, DiskShortage } from './space-guard.js'
 export { SnapshotSpace } from './snapshot/snapshot-space.js'
 export { type LogEnd, asLogEnd, hasAllAcknowledgedBy, logEndOf } from './state/log-end.js'

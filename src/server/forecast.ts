@@ -18,6 +18,7 @@ import { KnownCluster } from './bootstrap/formation/known-cluster.js'
 import { plannedClusterId, seenClusterError } from './bootstrap/new-member.js'
 import { otherPeerUrls } from './bootstrap/replace/replace.js'
 import {
+  FLAG_ORDER,
   type StartSettings,
   type StepResults,
   type StartStep,
@@ -154,6 +155,7 @@ async function clusterProblem(
 }
 
 const ASKS_OTHERS: readonly StartStep['kind'][] = [
+  'check quorum',
   'check membership',
   'begin replacement',
   'replace',
@@ -220,6 +222,8 @@ function effectOf(step: StartStep, survey: DirectorySurvey, settings: StartSetti
       return { hasLeftovers: false }
     case 'record order':
       return { orders: [...orders, step.name] }
+    case 'forget order':
+      return { orders: orders.filter((name) => name !== FLAG_ORDER) }
     case 'cut tail':
       return { wal: wal?.kind === 'read' ? { ...wal, tail: undefined } : wal }
     case 'create keyring':
@@ -254,6 +258,7 @@ function effectOf(step: StartStep, survey: DirectorySurvey, settings: StartSetti
       const next = step.record === undefined ? record : ({ ...step.record, stage } as const)
       return { ...EMPTY_DIRECTORY, keyring: survey.keyring, record: next, orders }
     }
+    case 'check quorum':
     case 'check membership':
     case 'bootstrap':
     case 'find cluster':
@@ -271,7 +276,11 @@ function describe(step: StartStep, { store, database, log, wal }: DirectorySurve
     case 'clean up':
       return 'remove temporary files that an interrupted process has left'
     case 'record order':
-      return `record the order ${config.flags['quorate-force-once']} as done: this member has no data to force`
+      return `ignore the order to force a new cluster, and record it as used: ${step.ignoredBecause}`
+    case 'forget order':
+      return 'record that --force-new-cluster is off, so that it can act again'
+    case 'check quorum':
+      return 'ask the other members whether they are a quorum; if so, ignore the order to force a new cluster'
     case 'cut tail':
       return `cut a torn write off the log in ${walDir}, and keep a copy as *.broken`
     case 'create keyring':
@@ -315,7 +324,7 @@ function describe(step: StartStep, { store, database, log, wal }: DirectorySurve
         return 'go on joining, and serve'
       const from = store.kind === 'found' ? `after entry ${store.index}` : 'from its beginning'
       const repair = store.kind === 'corrupt' ? `set the corrupt store aside (${store.error.message}), ` : ''
-      const forced = step.isForced ? ', remove all other members' : ''
+      const forced = step.orders.length > 0 ? ', remove all other members' : ''
       return `${repair}replay the log ${from}${forced}, and serve`
     }
     case 'refuse':

@@ -15,20 +15,14 @@ export interface RunnerHost {
 }
 
 export class ServerRunner {
-  /** Configuration for each `open`, without --force-new-cluster, which must apply only once. */
+  /** Configuration for each `open`. */
   config: ServerConfig
   readonly #host: RunnerHost
-  /**
-   * Settings for the first successful `open` only. Forcing a new cluster again would remove the members that have
-   * joined since, and lose their writes. --quorate-force-once need not be here, because the member records its ID.
-   */
-  #orders: Pick<ServerConfig, 'forceNewCluster'> | undefined
   #server: Server | undefined
   #closed = Promise.resolve()
 
   constructor(config: ServerConfig, host: RunnerHost) {
-    this.config = { ...config, forceNewCluster: false }
-    this.#orders = { forceNewCluster: config.forceNewCluster }
+    this.config = config
     this.#host = host
   }
 
@@ -39,14 +33,13 @@ export class ServerRunner {
     return this.#server
   }
 
-  /** Opens a new server. May be called again after `close`, or after a failure, which leaves `#orders` in effect. */
+  /** Opens a new server. May be called again after `close` or a failure. */
   async open(signal?: AbortSignal): Promise<void> {
-    const config = { ...this.config, ...this.#orders }
+    const { config } = this
     const server: Server = new Server(config, {
       ...this.#host.environment(config),
       signal,
       onReopen: () => {
-        this.#orders = undefined
         if (this.#server === server) this.#host.onReopen(this.open())
       },
     })
@@ -57,7 +50,6 @@ export class ServerRunner {
       if (this.#server === server) this.#server = undefined
       throw error
     }
-    if (server.isServing) this.#orders = undefined
   }
 
   /** Closes the server for good, also one that is about to reopen. Idempotent. */

@@ -124,6 +124,7 @@ class Machine {
       indexes: new BudgetedIndexBuilder(memory, logger),
       onRows: () => undefined,
       httpGet: alone,
+      sameHistoryGet: alone,
       rebuild: new SelfReplacement(config, env, { httpGet: alone, ask: alone, eventHistory }),
       formation: undefined,
       initialRestore: undefined,

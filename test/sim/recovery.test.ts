@@ -31,12 +31,15 @@ async function exitWith(stage: Stage, machine: Machine, pattern: RegExp): Promis
   return machine.exits.find((cause) => pattern.test(cause))!
 }
 
-/** Forces the first member, which has missed 20 keys, while the others serve. Resolves with their refusals. */
+/** Forces the first member, which has missed 20 keys, while the others are down. They then return. Resolves with their refusals. */
 async function forceStale(stage: Stage): Promise<{ stale: Machine; majority: Machine[]; refusals: string[] }> {
   const [stale, ...majority] = (await stage.bootstrap(3, 'auto')) as [Machine, Machine, Machine]
   await stale.stop()
   await putMany(stage, majority[0], 'k/', 20)
+  await Promise.all(majority.map((machine) => machine.stop()))
   stale.start([...stage.flags('join'), '--force-new-cluster'])
+  await stage.serving(stale)
+  for (const machine of majority) machine.start()
   const refusals = []
   for (const machine of majority) refusals.push(await exitWith(stage, machine, /keeps its data/))
   for (const machine of majority) assert(!(await hasSetAside(stage, machine)))

@@ -77,17 +77,20 @@ const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
     finding: /^exit: .*ENOSPC/,
   },
   {
-    bug: 'a member that reopens is forced again',
+    bug: 'a forgotten flag forces again',
     scenario: {
       ...SHORT,
       durationMs: 20_000,
       members: 3,
       state: 'join',
-      faultGapMs: 600_000,
-      flags: SHORT_LOG,
-      features: ['lost majority', 'one index', 'partition'],
+      features: ['lost majority', 'kill', 'partition'],
     },
-    finding: /^(lost write|two clusters|exit: .*removed)/,
+    finding: /^(lost write|two clusters|revision jump|watch reliable|exit: .*removed)/,
+  },
+  {
+    bug: 'a forced cluster keeps its revision',
+    scenario: { ...SHORT, members: 3, faultGapMs: 600_000, features: ['lost majority'] },
+    finding: /^revision jump/,
   },
   {
     bug: 'a renewal is answered without a quorum',

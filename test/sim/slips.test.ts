@@ -14,6 +14,7 @@ const USUAL: SlipPlan = {
   hasNewToken: false,
   isEncrypted: false,
   wasReplaced: false,
+  hasFlag: false,
 }
 
 const AIMED: Record<string, Partial<SlipPlan>> = {
@@ -26,6 +27,9 @@ const AIMED: Record<string, Partial<SlipPlan>> = {
   'a store meets the log of another cluster': { slip: 'wal dir', source: 'foreign', isLate: true },
   'a forgotten order to force meets an empty data directory': { runbook: 'force', slip: 'data dir', isLate: true },
   'a forgotten order to force meets a restore': { slip: 'order' },
+  'a forgotten flag meets an empty data directory': { runbook: 'force', slip: 'data dir', isLate: true, hasFlag: true },
+  'a forgotten flag meets a restore': { slip: 'order', hasFlag: true },
+  'a forgotten flag meets a restart': { runbook: 'force', slip: 'repeat', isLate: true, hasFlag: true },
   'one member is restored from another snapshot of the same revision': { slip: 'snapshot', source: 'foreign' },
   'a member that had joined the old cluster is not restored': { source: 'older', wasReplaced: true },
   'the old cluster has removed the ID of the restored member': {

@@ -5,6 +5,7 @@ import t from 'tap'
 import { FileLocked } from '#src/env/index.js'
 import { simulateStartSteps } from '#src/server/forecast.js'
 import {
+  FLAG_ORDER,
   type StartSettings,
   type StepResults,
   type StartStep,
@@ -117,7 +118,13 @@ function problemOf(
     if (settings.hasKeys && writesEncryptedData(settings, step) && keyring === 'missing')
       return 'seals without a keyring'
     if (kind === 'set data aside' && record?.stage !== 'replaced') return 'drops the data of a member of the cluster'
-    if (kind === 'begin replacement' && (!settings.selfHealing || settings.forceNewCluster))
+    const isFlagNew = settings.forceNewCluster && !survey.orders.includes(FLAG_ORDER)
+    if (
+      kind === 'begin replacement' &&
+      (!settings.selfHealing || (isFlagNew && log !== 'missing' && wal?.kind !== 'read'))
+    )
+      return 'heals against the flags'
+    if (kind === 'begin replacement' && isFlagNew && wal?.kind === 'read' && wal.stage === 'member')
       return 'heals against the flags'
     if (kind === 'set database aside' && database !== DATABASES.unused && database !== DATABASES.spare) {
       return 'drops a database that is needed'
@@ -128,7 +135,9 @@ function problemOf(
     if (kind !== 'open') continue
     if (wal?.kind === 'corrupt' || wal?.tail !== undefined) return 'opens a log that was not judged'
     if (store.kind === 'found' && wal !== undefined && wal.end.index < store.index) return 'opens a short log'
-    if (step.order !== undefined && !step.isForced) return 'leaves an order for a later start'
+    const hasHistory = wal?.kind === 'read' && wal.stage === 'member'
+    if (step.orders.length > 0 && !hasHistory) return 'leaves an order for a later start'
+    if (step.orders.length > 0 && settings.canBeReplaced && !kinds.includes('check quorum')) return 'forces unasked'
     if (log !== 'present' && step.start === undefined) return 'opens without an identity'
     if (survey.hasLeftovers || survey.isImportUnfinished) return 'opens an unfinished directory'
     if (store.kind !== 'corrupt' && !['missing', 'older'].includes(database.kind)) return 'opens a stale store'
@@ -152,5 +161,5 @@ t.test('each pair of a disk state and flags has safe steps, or a refusal with it
     }
   }
   t.same([...examples], [], `${SURVEYS.length} disk states with ${INTENTS.length} sets of flags`)
-  t.equal(seen.size, 22, 'every kind of step occurs')
+  t.equal(seen.size, 23, 'every kind of step occurs, except the one for a flag that was used')
 })

@@ -353,6 +353,13 @@ await playAll({
     await servesNothing(stage, holder)
   },
 
+  async 'a forgotten flag takes nothing from a holder that answers'(stage) {
+    const { holder, stale } = await leaveAlone(stage)
+    await stage.serve(stale, [...stale.flags, '--force-new-cluster'])
+    assert.equal(await stage.count(stale, 'alone'), 1)
+    await stage.voters(holder)
+  },
+
   async 'forcing works without the flag while the bucket is down'(stage) {
     const { holder, stale } = await leaveAlone(stage)
     holder.wipe()

@@ -19,7 +19,7 @@ class CannotStandAlone extends Error {
  * Returns the state to start with. The whole log is kept and committed, because the lost members may have acknowledged
  * any of it. Differs: etcd drops the entries that are not known to be committed. All changes become durable in one
  * write; if a crash interrupts it, the next start discards them (`withoutInterruptedForce`).
- * `beforeChange` runs once it is clear that this member can be forced.
+ * `beforeChange` runs once it is clear that this member can be forced. `lastChange` adds a change after the others.
  * @throws CannotStandAlone
  */
 export async function forceNewCluster(
@@ -27,6 +27,7 @@ export async function forceNewCluster(
   { applied, membership }: Pick<LoadedState, 'applied' | 'membership'>,
   logger: Logger,
   beforeChange?: () => Promise<void>,
+  lastChange?: (self: MemberRecord) => raftpb.ConfChange,
 ): Promise<OpenedMemberLog> {
   const { memberId, clusterId, log, recovered } = openedLog
   const commit = recoveredCommit(recovered, applied.index)
@@ -39,6 +40,8 @@ export async function forceNewCluster(
     kept.filter((entry) => entry.index > applied.index),
   )
   const changes = changesFor(memberId, members, logEndOf(recovered, commit))
+  if (lastChange !== undefined)
+    changes.push(lastChange({ ...members.find(({ id }) => id === memberId)!, isLearner: false }))
   await beforeChange?.()
   const last = kept.at(-1)?.index ?? commit
   logger.info('forcing restart member', {

@@ -68,7 +68,7 @@ async function openTokens(
 }
 
 /** Hashes a password synchronously, which blocks the event loop. Each member picks its own salt, as in etcd 3.4. */
-function hashNow(password: string, cost: number): Uint8Array {
+export function hashNow(password: string, cost: number): Uint8Array {
   const bcrypt = createRequire(import.meta.url)('@node-rs/bcrypt') as Pick<typeof import('@node-rs/bcrypt'), 'hashSync'>
   return toEtcdBcryptHash(bcrypt.hashSync(password, cost))
 }

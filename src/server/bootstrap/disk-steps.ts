@@ -30,7 +30,7 @@ import {
   withSource,
   writeTextAtomically,
 } from '../../storage/index.js'
-import type { DiskStep, StartStep } from './plan.js'
+import { type DiskStep, FLAG_ORDER, FORCE_AGAIN, type StartStep } from './plan.js'
 import { removeReplacementRecord } from './replacement-record.js'
 import type { DirectorySurvey } from './survey.js'
 
@@ -44,7 +44,7 @@ export interface DiskParts extends Omit<ImportParts, 'serverVersion'> {
 
 export async function runDiskStep(
   step: DiskStep,
-  { store, database, wal, isNewDirectory }: DirectorySurvey,
+  { store, database, wal }: DirectorySurvey,
   directory: EtcdDirectory,
   parts: DiskParts,
 ): Promise<void> {
@@ -64,12 +64,14 @@ export async function runDiskStep(
   }
   switch (step.kind) {
     case 'record order':
-      if (isNewDirectory)
-        logger.warn(
-          'ignored --quorate-force-once, because the data directory is empty or just restored; to force it, give a new ID',
-          { event: 'setting' },
-        )
+      if (step.ignoredBecause !== undefined) {
+        const flag = step.name === FLAG_ORDER ? '--force-new-cluster' : '--quorate-force-once'
+        logger.warn(`ignored ${flag}, because ${step.ignoredBecause}`, { 'to-force': FORCE_AGAIN })
+      }
       return writeTextAtomically(fs, memberDir, step.name, '')
+    case 'forget order':
+      await fs.remove(`${memberDir}/${FLAG_ORDER}`)
+      return fs.syncDirectory(memberDir)
     case 'cut tail':
       return wal?.kind === 'read' && wal.tail !== undefined ? cutTail(fs, wal.tail, parts) : undefined
     case 'clean up':

@@ -29,12 +29,17 @@ import {
   withoutInterruptedForce,
 } from '../../member/index.js'
 import type { CompactionObserver, IndexRebuilder } from '../../core/mvcc/index.js'
+import type { MemberRecord } from '../../proto/index.js'
+import { databaseIn } from '../../storage/index.js'
+import { hashNow } from '../auth/login.js'
 import type { ServerEnvironment } from '../environment.js'
 import type { Resources } from '../resources.js'
 import type { StartReport } from '../start-report.js'
 import type { BudgetedIndexBuilder } from '../memory/budgeted-index-builder.js'
 import type { DataDir } from './data-dir.js'
+import type { KnownCluster } from './formation/known-cluster.js'
 import { REPLACE_BY_HAND } from './plan.js'
+import { finishJump, jumpOrder, pendingJump } from './revision-jump.js'
 import { eraseTicket, takeWitnessFromPartner } from './witness.js'
 import { type Origin, invariant } from '../../base/index.js'
 
@@ -52,20 +57,23 @@ export interface OpenParts {
   /** Called when the state machine has changes that must be written to the store. */
   readonly onRows: () => void
   readonly witnessStore?: WitnessStore | undefined
+  readonly known?: KnownCluster
 }
 
 type LoadEnvironment = Pick<ServerEnvironment, 'clock' | 'logger' | 'metrics' | 'onFatal'>
 
 /**
  * Opens the store and the log, and loads the state. If the log is missing or empty, it is initialised from `start`, and
- * a new one records `origin`. Everything that is opened is added to `resources`.
+ * a new one records `origin`. With `onForced`, a new cluster is forced, and that is called once the log says so.
+ * Everything that is opened is added to `resources`.
  */
 export async function openData(
   start: FirstStart,
   origin: Origin,
+  onForced: (() => Promise<void>) | undefined,
   config: ServerConfig,
   env: LoadEnvironment & Pick<ServerEnvironment, 'random' | 'signal'>,
-  { dataDir, report, indexes, onRows, witnessStore }: OpenParts,
+  { dataDir, report, indexes, onRows, witnessStore, known }: OpenParts,
   resources: Resources,
 ): Promise<OpenData> {
   const stores = { directories: dataDir.stores, logger: env.logger }
@@ -85,27 +93,59 @@ export async function openData(
     'the log does not begin with the snapshot in %',
     store.directory,
   )
-  const rebuilder = await indexes.load(store.backend)
-  const state = await loadState(store.backend, { ...loadOptions(config, env, onRows), metrics: env.metrics }, rebuilder)
-  indexes.use(rebuilder, state.lessor)
-  resources.use(state.store)
-  checkRecovered(openedLog, state)
-  // Record in the store which log it belongs to (storage/store-mark.ts), before any entry is applied to it.
-  await dataDir.stores.sync(store.directory)
-  // The store's applied index may be ahead of the commit index in the WAL, so raise the commit index. Otherwise the
-  // next start would reject a Raft snapshot at the applied index as uncommitted, although older entries may be gone by
-  // then.
-  const { hardState } = openedLog.recovered
-  if (state.applied.index > hardState.commit)
-    await openedLog.log.append({ ...hardState, commit: state.applied.index }, [])
-  const whole = withoutInterruptedForce(openedLog, state.applied.index)
-  if (!config.forceNewCluster || openedLog.isNew) return { store, backend, state, openedLog: whole }
+  const settleLog = async (log: OpenedMemberLog, state: LoadedState): Promise<OpenedMemberLog> => {
+    checkRecovered(log, state)
+    // Record in the store which log it belongs to (storage/store-mark.ts), before any entry is applied to it.
+    await dataDir.stores.sync(store.directory)
+    // The store's applied index may be ahead of the commit index in the WAL, so raise the commit index. Otherwise the
+    // next start would reject a Raft snapshot at the applied index as uncommitted, although older entries may be gone
+    // by then.
+    const { hardState } = log.recovered
+    if (state.applied.index > hardState.commit) await log.log.append({ ...hardState, commit: state.applied.index }, [])
+    return withoutInterruptedForce(log, state.applied.index)
+  }
   const leaveWitness = async (): Promise<void> => {
     if (witnessStore === undefined) return
     await takeWitnessFromPartner(witnessStore, openedLog.clusterId, env)
     if (dataDir.isOnDisk) await eraseTicket(dataDir.fs, config.snapDir)
   }
-  return { store, backend, state, openedLog: await forceNewCluster(whole, state, env.logger, leaveWitness) }
+  // This loads a state of its own, which the jump leaves outdated.
+  const force = async (): Promise<OpenedMemberLog> => {
+    const options = loadOptions(config, env, () => undefined)
+    const state = await loadState(store.backend, options, await indexes.load(store.backend))
+    try {
+      let log = await settleLog(openedLog, state)
+      if (pendingJump(log) === 0) {
+        const amount = config.flags['quorate-bump-revision']
+        const order = amount === 0 ? undefined : (self: MemberRecord) => jumpOrder(self, amount)
+        log = await forceNewCluster(log, state, env.logger, leaveWitness, order)
+      }
+      await onForced?.()
+      if (pendingJump(log) === 0) return log
+      return await finishJump(log, state, {
+        backend: store.backend,
+        logger: env.logger,
+        known,
+        hashNow: (password) => hashNow(password, config.bcryptCost),
+        removeDatabase: async () => {
+          await dataDir.fs.remove(databaseIn(config.snapDir))
+          await dataDir.fs.syncDirectory(config.snapDir)
+        },
+        syncStore: async () => {
+          await store.backend.sync()
+          await dataDir.stores.sync(store.directory)
+        },
+      })
+    } finally {
+      await state.store.close()
+    }
+  }
+  const log = onForced !== undefined || pendingJump(openedLog) > 0 ? await force() : openedLog
+  const rebuilder = await indexes.load(store.backend)
+  const state = await loadState(store.backend, { ...loadOptions(config, env, onRows), metrics: env.metrics }, rebuilder)
+  indexes.use(rebuilder, state.lessor)
+  resources.use(state.store)
+  return { store, backend, state, openedLog: await settleLog(log, state) }
 }
 
 /** Returns a function that loads the state of a received snapshot. Pass the same `onRows` as to `openData`. */

@@ -3,13 +3,15 @@ import t from 'tap'
 import { matches } from '#support/match.js'
 import { FileLocked } from '../../env/index.js'
 import { simulateStartSteps } from '../forecast.js'
-import type { StartSettings, StepResults } from './plan.js'
+import { FLAG_ORDER, type StartSettings, type StepResults } from './plan.js'
 import { EMPTY_DIRECTORY, type DirectorySurvey } from './survey.js'
 import { DATABASES, LOGS, PLAIN_FLAGS, STORES, recordOf } from '#support/server/bootstrap.js'
 
 const MEMBER: Partial<DirectorySurvey> = { log: 'present', wal: LOGS.whole, store: STORES.plain }
 const ETCD: Partial<DirectorySurvey> = { log: 'present', wal: LOGS.whole, database: DATABASES.newer }
 const ORDER = { forceOrder: 'order.1' }
+const FLAG = { forceNewCluster: true }
+const USED = { ...MEMBER, orders: [FLAG_ORDER] }
 const KEYS = { hasKeys: true }
 const AUTO = { initialClusterState: 'auto' } as const
 const CORRUPT: StepResults = { corruption: STORES.corrupt.error }
@@ -23,7 +25,7 @@ const CASES: readonly [string, Partial<DirectorySurvey>, Partial<StartSettings>,
   ['an empty disk with auto and keys', {}, { ...AUTO, ...KEYS }, 'find cluster, create keyring, open'],
   ['an archive and keys', {}, { ...AUTO, ...KEYS, restores: true }, 'create keyring, find cluster, restore, open'],
   ['an archive beside data', MEMBER, { restores: true }, 'open'],
-  ['a forced cluster without data', {}, { ...AUTO, forceNewCluster: true }, /needs the data of a member/],
+  ['a forced cluster without data', {}, { ...AUTO, ...FLAG }, 'record order, find cluster, open'],
   ['etcd', ETCD, {}, 'import, open'],
   ['etcd and keys', ETCD, KEYS, 'create keyring, import, encrypt, open'],
   ['etcd beside an old store', { ...ETCD, store: STORES.old }, {}, 'import, open'],
@@ -76,8 +78,27 @@ const CASES: readonly [string, Partial<DirectorySurvey>, Partial<StartSettings>,
   ['an outdated --wal-dir', { ...MEMBER, wal: LOGS.short, otherWal: LOGS.whole }, {}, /^refuse: two logs/],
   ['a log that was copied to --wal-dir', { ...MEMBER, otherWal: LOGS.short }, {}, 'open'],
   ['--wal-dir as a link to member/wal', { ...ETCD, otherWal: LOGS.whole }, {}, 'import, open'],
-  ['a forced joiner', { log: 'present', wal: LOGS.joining }, { forceNewCluster: true }, /needs the data of a member/],
-  ['an order', MEMBER, { ...AUTO, ...ORDER }, 'open'],
+  ['a forced joiner', { log: 'present', wal: LOGS.joining }, FLAG, 'record order, open'],
+  ['an order', MEMBER, { ...AUTO, ...ORDER }, 'check quorum, open'],
+  [
+    'an order beside a quorum',
+    MEMBER,
+    { ...AUTO, ...ORDER },
+    'record order, check membership, open',
+    { hasQuorum: true },
+  ],
+  ['the flag', MEMBER, FLAG, 'check quorum, open'],
+  [
+    'the flag and an order beside a quorum',
+    MEMBER,
+    { ...FLAG, ...ORDER },
+    'record order, record order, open',
+    { hasQuorum: true },
+  ],
+  ['a used flag', USED, { ...AUTO, ...FLAG }, 'check membership, open'],
+  ['a used flag and an order', USED, { ...FLAG, ...ORDER }, 'check quorum, open'],
+  ['a used flag and corruption', USED, FLAG, 'begin replacement, set data aside, open', CORRUPT],
+  ['a start without the used flag', USED, {}, 'forget order, open'],
   ['an order that is done', { ...MEMBER, orders: ['order.1'] }, { ...AUTO, ...ORDER }, 'check membership, open'],
   ['an order without data', {}, { ...AUTO, ...ORDER }, 'record order, find cluster, open'],
   ['a corrupt store', MEMBER, {}, 'begin replacement, set data aside, open', CORRUPT],
@@ -97,7 +118,7 @@ const CASES: readonly [string, Partial<DirectorySurvey>, Partial<StartSettings>,
     'lost entries and a forced cluster',
     { ...MEMBER, record: recordOf('replacing', 'lost') },
     { forceNewCluster: true },
-    'cancel replacement, open',
+    'check quorum, cancel replacement, open',
   ],
 ]
 

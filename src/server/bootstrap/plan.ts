@@ -14,6 +14,11 @@ import { otherOriginRefusal } from './stay-down.js'
 import type { ReplacementRecord } from './replacement-record.js'
 import type { DirectorySurvey } from './survey.js'
 
+/** File which records that --force-new-cluster has been used. No ID of --quorate-force-once gives this name. */
+export const FLAG_ORDER = 'order.force.flag'
+
+export const FORCE_AGAIN = 'stop all members, and start this one with --quorate-force-once and a new ID'
+
 /** The flags that a plan depends on, and the circumstances of the start. */
 export interface StartSettings extends Pick<
   ServerConfig,
@@ -65,6 +70,8 @@ export interface StepResults {
    * Set if the member was removed from a cluster that may lack some of its data. The start is refused with this error.
    */
   readonly loss?: Error | undefined
+  /** For an order to force a new cluster: whether the members that run are a quorum, once they were asked. */
+  readonly hasQuorum?: boolean
   /** The cluster was asked whether it still has this member. */
   readonly isMember?: boolean
   /** The log belongs to a bootstrap that can never have a leader. */
@@ -78,10 +85,11 @@ export interface StepResults {
 
 /** Steps that work on the data directory alone. */
 export type DiskStep =
-  | { readonly kind: 'record order'; readonly name: string }
+  | { readonly kind: 'record order'; readonly name: string; readonly ignoredBecause?: string }
   | {
       readonly kind:
         | 'clean up'
+        | 'forget order'
         | 'create keyring'
         | 'remove keyring'
         | 'cancel replacement'
@@ -97,21 +105,20 @@ export type DiskStep =
 export type StartStep =
   | DiskStep
   /** Steps that ask other members. */
-  | { readonly kind: 'check membership' | 'bootstrap' | 'join' | 'find cluster' }
+  | { readonly kind: 'check quorum' | 'check membership' | 'bootstrap' | 'join' | 'find cluster' }
   | { readonly kind: 'begin replacement'; readonly corruption: Error }
   | { readonly kind: 'replace'; readonly record: ReplacementRecord }
   /** Moves the member's old data away. `record` is undefined if the data is only the log of a failed bootstrap. */
   | { readonly kind: 'set data aside'; readonly record: ReplacementRecord | undefined }
   | { readonly kind: 'restore'; readonly start: FirstStart & { readonly kind: 'new' } }
   /**
-   * Opens the data; the last step. `start` is undefined for an ordinary restart. `order` names the file of
-   * --quorate-force-once, which is written after the new cluster has been forced.
+   * Opens the data; the last step. `start` is undefined for an ordinary restart. With `orders`, a new cluster is
+   * forced, and files of these names are then written.
    */
   | {
       readonly kind: 'open'
       readonly start: FirstStart | undefined
-      readonly isForced: boolean
-      readonly order: string | undefined
+      readonly orders: readonly string[]
     }
   /**
    * Ends the start with `error`. `remedy` is omitted if the error includes one. `isRepeat` means that the
@@ -125,6 +132,8 @@ export type StartStep =
  */
 export function resultsAfterStep({ kind }: StartStep): StepResults {
   switch (kind) {
+    case 'check quorum':
+      return { hasQuorum: false }
     case 'check membership':
     case 'find cluster':
       return { isMember: true }
@@ -141,13 +150,23 @@ export function resultsAfterStep({ kind }: StartStep): StepResults {
   }
 }
 
-type Rule = (settings: StartSettings, survey: DirectorySurvey, results: StepResults) => StartStep | undefined
+/** The settings as the rules see them. A flag that was used before has no effect on any of them. */
+interface RuleSettings extends StartSettings {
+  /** Files of the orders to force a new cluster that were not used yet. */
+  readonly orders: readonly string[]
+  /** There is such an order, and data to carry it out on. */
+  readonly isForced: boolean
+}
+
+type Rule = (settings: RuleSettings, survey: DirectorySurvey, results: StepResults) => StartStep | undefined
 
 const RULES: readonly Rule[] = [
   access,
+  removedFlag,
   twoLogs,
   oneOrigin,
   forgottenOrder,
+  runningCluster,
   replacement,
   etcdFiles,
   consistency,
@@ -157,12 +176,14 @@ const RULES: readonly Rule[] = [
 ]
 
 export function nextStep(flags: StartSettings, survey: DirectorySurvey, results: StepResults = {}): StartStep {
-  const order = openOrder(flags, survey)
-  const settings = order !== undefined && hasHistory(survey) ? { ...flags, forceNewCluster: true } : flags
+  const orders = [flags.forceOrder ?? [], flags.forceNewCluster ? FLAG_ORDER : []]
+    .flat()
+    .filter((name) => !survey.orders.includes(name))
+  const settings = { ...flags, orders, isForced: orders.length > 0 && hasHistory(survey) }
   let step: StartStep | undefined
   for (const rule of RULES) step ??= rule(settings, survey, results)
   const start = joinOf(settings, survey) ?? results.start ?? unfinishedJoin(settings, survey)
-  step ??= { kind: 'open', start, isForced: settings.forceNewCluster, order }
+  step ??= { kind: 'open', start, orders }
   // The keyring comes as late as possible, so that a start which is refused or waits leaves a plain member plain.
   return settings.hasKeys && survey.keyring === 'missing' && writesEncryptedData(settings, step)
     ? { kind: 'create keyring' }
@@ -189,9 +210,6 @@ export const REPLACE_BY_HAND =
   'start all other members that have their data; when they have a quorum, remove the member from its cluster and add it ' +
   'again with an empty data directory; if they cannot have one, force a new cluster from the one with the most recent log; ' +
   'go back to a copy or a snapshot only if no other member has data'
-
-const openOrder = ({ forceOrder }: StartSettings, { orders }: DirectorySurvey): string | undefined =>
-  forceOrder === undefined || orders.includes(forceOrder) ? undefined : forceOrder
 
 /** Tells whether the member has a log in which something may be committed. */
 const hasHistory = ({ log, wal }: DirectorySurvey): boolean =>
@@ -251,13 +269,30 @@ function oneOrigin(
   return origin instanceof Error ? refuse(origin) : undefined
 }
 
+/** Rule: after a start without --force-new-cluster, that flag acts again. */
+function removedFlag({ forceNewCluster }: StartSettings, { orders }: DirectorySurvey): StartStep | undefined {
+  return !forceNewCluster && orders.includes(FLAG_ORDER) ? { kind: 'forget order' } : undefined
+}
+
+const ignore = ({ orders: [name] }: RuleSettings, ignoredBecause: string): StartStep | undefined =>
+  name === undefined ? undefined : { kind: 'record order', name, ignoredBecause }
+
 /**
- * Rule: a new or just restored data directory cannot tell whether --quorate-force-once was already carried out. So its
- * ID is recorded as used, before a store is built and the directory no longer looks new.
+ * Rule: a new or just restored data directory cannot tell whether an order to force was already carried out. So the
+ * order is recorded as used, before a store is built and the directory no longer looks new.
  */
-function forgottenOrder(settings: StartSettings, survey: DirectorySurvey): StartStep | undefined {
-  const name = openOrder(settings, survey)
-  return name !== undefined && survey.isNewDirectory ? { kind: 'record order', name } : undefined
+function forgottenOrder(settings: RuleSettings, survey: DirectorySurvey): StartStep | undefined {
+  return survey.isNewDirectory ? ignore(settings, 'the data directory is empty or just restored') : undefined
+}
+
+/**
+ * Rule: no cluster is forced beside a quorum. The order counts as used, or it would split the cluster at a later start,
+ * when the others happen to be down.
+ */
+function runningCluster(settings: RuleSettings, { log }: DirectorySurvey, results: StepResults): StartStep | undefined {
+  if (!settings.isForced || !settings.canBeReplaced || log !== 'present') return undefined
+  if (results.hasQuorum === undefined) return { kind: 'check quorum' }
+  return results.hasQuorum ? ignore(settings, 'the members that run are a quorum') : undefined
 }
 
 const DISK_LOST =
@@ -270,14 +305,14 @@ const NO_LEARNER_SLOT =
 
 /** Rule: a replacement that has begun continues before any data is touched (replacement-record.ts has its stages). */
 function replacement(
-  settings: StartSettings,
+  settings: RuleSettings,
   { record, log, wal }: DirectorySurvey,
   results: StepResults,
 ): StartStep | undefined {
   if (results.loss !== undefined) return refuse(results.loss)
   if (results.isBootstrapLost === true) return { kind: 'set data aside', record: undefined }
-  // --force-new-cluster keeps the data as it is, so it cancels a pending replacement.
-  if (settings.forceNewCluster) return record?.stage === 'replacing' ? { kind: 'cancel replacement' } : undefined
+  // A forced cluster keeps the data as it is, so it cancels a pending replacement.
+  if (settings.isForced) return record?.stage === 'replacing' ? { kind: 'cancel replacement' } : undefined
   if (!settings.canBeReplaced) return undefined
   // The cluster has already removed the old ID, so the replacement continues even if self-healing is now off.
   if (record?.stage === 'replaced') return { kind: 'set data aside', record }
@@ -366,18 +401,16 @@ export const wasReplacedRecently = (record: ReplacementRecord | undefined, nowMs
   nowMs - record.beganMs < REPEAT_MS
 
 /** Rule: a corrupt member is replaced if possible. A member that has data but cannot find its log does not start. */
-function consistency(settings: StartSettings, survey: DirectorySurvey, results: StepResults): StartStep | undefined {
+function consistency(settings: RuleSettings, survey: DirectorySurvey, results: StepResults): StartStep | undefined {
   const { store, log, record } = survey
   const corruption = results.corruption ?? corruptionIn(settings, survey)
   if (corruption !== undefined) {
-    const heals = settings.selfHealing && settings.canBeReplaced && !settings.forceNewCluster
+    const heals = settings.selfHealing && settings.canBeReplaced && !settings.isForced
     if (!heals || results.replacement === 'refused') return refuse(corruption, REPLACE_BY_HAND)
     if (wasReplacedRecently(record, settings.nowMs))
       return { kind: 'refuse', error: corruption, remedy: REPLACE_BY_HAND, isRepeat: true }
     return { kind: 'begin replacement', corruption }
   }
-  if (settings.forceNewCluster && unfinishedJoin(settings, survey) !== undefined)
-    return refuse(new Error(NOTHING_TO_FORCE))
   if (log === 'present' || (log === 'missing' && store.kind === 'empty')) return undefined
   const { memberDir, walDir } = settings
   const has =
@@ -426,19 +459,16 @@ function conversion(
 }
 
 /**
- * Rule: a member without data records the ID of --quorate-force-once as used. Otherwise it would join a cluster now,
- * and force a new one at its next start.
+ * Rule: a member without data records an order to force as used. Otherwise it would join a cluster now, and force a new
+ * one at its next start.
  */
-function voidOrder(settings: StartSettings, survey: DirectorySurvey): StartStep | undefined {
-  const name = openOrder(settings, survey)
-  return name === undefined || hasHistory(survey) ? undefined : { kind: 'record order', name }
+function voidOrder(settings: RuleSettings, survey: DirectorySurvey): StartStep | undefined {
+  return hasHistory(survey) ? undefined : ignore(settings, 'this member has no data')
 }
-
-const NOTHING_TO_FORCE = '--force-new-cluster needs the data of a member: start without it, or on that data'
 
 /** Rule: a member without a log gets its identity from the flags, or from other members. */
 function firstStart(
-  settings: StartSettings,
+  settings: RuleSettings,
   survey: DirectorySurvey,
   { start, isRestored }: StepResults,
 ): StartStep | undefined {
@@ -448,8 +478,7 @@ function firstStart(
   }
   if (!findsClusterAutomatically(settings))
     return { kind: settings.initialClusterState === 'new' ? 'bootstrap' : 'join' }
-  if (!settings.forceNewCluster) return { kind: 'find cluster' }
-  return refuse(new Error(NOTHING_TO_FORCE))
+  return { kind: 'find cluster' }
 }
 
 /**
@@ -462,11 +491,8 @@ function unfinishedJoin({ initialClusterState }: StartSettings, { wal }: Directo
 }
 
 /** Returns the new identity that the cluster has given this member in a replacement or an automatic join. */
-function joinOf(
-  { canBeReplaced, forceNewCluster }: StartSettings,
-  { record }: DirectorySurvey,
-): FirstStart | undefined {
-  if (record?.stage !== 'joining' || !canBeReplaced || forceNewCluster) return undefined
+function joinOf({ canBeReplaced, isForced }: RuleSettings, { record }: DirectorySurvey): FirstStart | undefined {
+  if (record?.stage !== 'joining' || !canBeReplaced || isForced) return undefined
   return { kind: 'join', memberId: record.newId, clusterId: record.clusterId, remotes: record.others }
 }
 

@@ -18,11 +18,11 @@ import { type PeerHttpGet, originToJoin } from './existing-cluster.js'
 import { ARCHIVE_UNREAD } from './formation/decide.js'
 import type { InitialRestore } from './formation/initial-restore.js'
 import { BootstrapLost, type ClusterFormation } from './formation/formation.js'
-import type { KnownCluster } from './formation/known-cluster.js'
 import { planJoin, planNewCluster, planRestart } from './new-member.js'
 import { checkPeersOfImport, checkPeersOfJoin } from './older-etcd.js'
 import { type OpenData, type OpenParts, openData, withRemedies } from './open-data.js'
 import {
+  FORCE_AGAIN,
   type StepResults,
   type StartStep,
   startSettingsOf,
@@ -32,14 +32,16 @@ import {
 } from './plan.js'
 import { setOldDataAside } from './replace/old-data.js'
 import type { SelfReplacement } from './replace/self-replacement.js'
+import { runningQuorum } from './running-quorum.js'
 import type { DirectorySurvey } from './survey.js'
 import { eraseTicket } from './witness.js'
 import { MEMBER_LIST_TIMEOUT_MS } from './replace/replace.js'
 
 export interface BootstrapParts extends OpenParts {
   readonly httpGet: PeerHttpGet
+  /** Like `httpGet`, but a member with data of another history counts as absent. */
+  readonly sameHistoryGet: PeerHttpGet
   readonly rebuild: SelfReplacement
-  readonly known?: KnownCluster
   /** Bootstraps or finds the cluster. Set only with --initial-cluster-state=auto or join. */
   readonly formation: ClusterFormation | undefined
   /** Archive of `--quorate-restore-from`, if the flag is given. */
@@ -65,7 +67,9 @@ export async function bootstrap(
   resources: Resources,
 ): Promise<OpenData> {
   const { dataDir } = parts
-  const settings = startSettingsOf(config, dataDir.isOnDisk && env.peers === undefined, env.clock.wallMs())
+  // Memory is empty at a first start, and could not record that the flag was used.
+  const flags = { ...config, forceNewCluster: config.forceNewCluster && dataDir.isOnDisk }
+  const settings = startSettingsOf(flags, dataDir.isOnDisk && env.peers === undefined, env.clock.wallMs())
   let results: StepResults = {}
   let survey: DirectorySurvey | undefined
   let hasCreatedKeyring = false
@@ -119,6 +123,11 @@ async function run(
   const { clock, logger, lookup, signal } = env
   const results = resultsAfterStep(step)
   switch (step.kind) {
+    case 'check quorum': {
+      const running = await untilAborted(signal, runningQuorum(config, dataDir.fs, parts.sameHistoryGet))
+      if (running.length > 0) logger.info('the cluster has a quorum', { running: running.map(({ name }) => name) })
+      return { results: { hasQuorum: running.length > 0 }, isUnchanged: true }
+    }
     case 'check membership': {
       const removed = await rebuild.checkRemoved(survey.wal)
       return {
@@ -166,7 +175,7 @@ async function run(
 }
 
 async function open(
-  { start: first, isForced, order }: StartStep & { kind: 'open' },
+  { start: first, orders }: StartStep & { kind: 'open' },
   survey: DirectorySurvey,
   config: ServerConfig,
   env: StepEnvironment,
@@ -180,22 +189,24 @@ async function open(
   if (first === undefined) await formation?.recall()
   const start = first ?? formation?.start ?? planRestart(config, env.logger)
   const isNewJoin = start.kind === 'join' && survey.log !== 'present'
+  // A crash before these records repeats the force, which changes nothing: no member can have joined yet.
+  const onForced = async (): Promise<void> => {
+    // Cancel the replacement, or the next start would set the data of the forced cluster aside. This comes after
+    // opening the data, so that the replacement continues if that fails.
+    if (survey.record?.stage === 'replaced') await dataDir.change({ kind: 'cancel replacement' }, survey)
+    for (const name of orders) await dataDir.change({ kind: 'record order', name }, survey)
+  }
+  if (orders.length === 0 && (config.forceNewCluster || config.flags['quorate-force-once'] !== ''))
+    env.logger.info('the order to force a new cluster is done', { 'to-force-again': FORCE_AGAIN })
   const data = await openData(
     start,
     isNewJoin ? await untilAborted(env.signal, originToJoin(start, MEMBER_LIST_TIMEOUT_MS, parts.httpGet)) : 'empty',
-    { ...config, forceNewCluster: isForced },
+    orders.length > 0 ? onForced : undefined,
+    config,
     env,
     parts,
     resources,
   )
-  // Cancel the replacement, or the next start would set the data of the forced cluster aside. This comes after opening
-  // the data, so that the replacement continues if that fails.
-  if (isForced && survey.record?.stage === 'replaced') await dataDir.change({ kind: 'cancel replacement' }, survey)
-  // Record the ID of --quorate-force-once only after the cluster was forced. A crash in between forces it again, which
-  // is harmless, because no member can have joined yet.
-  if (order !== undefined) await dataDir.change({ kind: 'record order', name: order }, survey)
-  else if (config.flags['quorate-force-once'] !== '')
-    env.logger.info('the order to force a new cluster is done', { id: config.flags['quorate-force-once'] })
   await formation?.settle(data.openedLog)
   await dataDir.watchKeys(resources)
   await dataDir.closeToOthers()

@@ -101,7 +101,12 @@ export const featureFlags = {
 } as const
 
 export const unsafeFlags = {
-  'force-new-cluster': row('bool', 'false', WORKS, 'Create a new cluster of only this member from its existing data.'),
+  'force-new-cluster': row(
+    'bool',
+    'false',
+    WORKS,
+    'Create a new cluster of only this member from its data. Acts once, and never beside a quorum.',
+  ),
   'unsafe-no-fsync': row('bool', 'false', WORKS, 'Do not sync files: a crash of the machine loses acknowledged data.'),
 } as const
 

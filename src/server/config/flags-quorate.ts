@@ -117,7 +117,7 @@ export const quorateFlags = {
     'string',
     '',
     WORKS,
-    'Like --force-new-cluster, but only at the first start with this ID, which the member records.',
+    'Like --force-new-cluster, but once for each new ID, which the member records.',
   ),
   'quorate-bump-revision': row(
     'uint',

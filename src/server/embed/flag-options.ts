@@ -250,7 +250,7 @@ export interface FlagOptions {
   readonly quorateRestoreToTime?: string | undefined
   /** ID of the order to restore to that time. The archive records it, and the order is not carried out again. */
   readonly quorateRestoreId?: string | undefined
-  /** Like --force-new-cluster, but only at the first start with this ID, which the member records. */
+  /** Like --force-new-cluster, but once for each new ID, which the member records. */
   readonly quorateForceOnce?: string | undefined
   /** Amount by which --quorate-restore-from and a forced cluster raise the revision. 0 keeps it, and the history. Default: `1000000000`. */
   readonly quorateBumpRevision?: number | undefined
@@ -268,7 +268,7 @@ export interface FlagOptions {
   readonly quorateLimitsFile?: string | undefined
   /** Create the user root with the password in this file and enable authentication, if the cluster never had a user. */
   readonly quorateRootPasswordFile?: string | undefined
-  /** Create a new cluster of only this member from its existing data. Default: `false`. */
+  /** Create a new cluster of only this member from its data. Acts once, and never beside a quorum. Default: `false`. */
   readonly forceNewCluster?: boolean | undefined
   /** Do not sync files: a crash of the machine loses acknowledged data. Default: `false`. */
   readonly unsafeNoFsync?: boolean | undefined

@@ -38,6 +38,7 @@ export class ClusterChoice {
   readonly pages: ReadonlyMap<string, HttpHandler>
   readonly #context: StartContext
   readonly #httpGet: PeerHttpGet
+  readonly #sameHistoryGet: PeerHttpGet
   readonly #formation: ClusterFormation | undefined
   readonly #initialRestore: InitialRestore | undefined
   readonly #rebuild: SelfReplacement
@@ -61,8 +62,9 @@ export class ClusterChoice {
     // empty member has nothing to lose, so it accepts any origin.
     const own = (): PeerOrigin =>
       dataDir.wasBlank ? { origin: 'unknown', history: '' } : { origin: dataDir.origin, history: dataDir.claim }
+    this.#sameHistoryGet = rejectOtherOrigins(httpGet, own)
     this.#rebuild = new SelfReplacement(config, env, {
-      httpGet: rejectOtherOrigins(httpGet, own),
+      httpGet: this.#sameHistoryGet,
       eventHistory,
       ask: (as, to, method, request, timeoutMs) => {
         const { origin, history } = own()
@@ -72,10 +74,10 @@ export class ClusterChoice {
     })
   }
 
-  /** Undefined for a member in memory or without a peer port, and with --force-new-cluster. */
+  /** Undefined for a member in memory or without a peer port. */
   get rebuild(): SelfReplacement | undefined {
-    const { config, env, dataDir } = this.#context
-    return dataDir.isOnDisk && env.peers === undefined && !config.forceNewCluster ? this.#rebuild : undefined
+    const { env, dataDir } = this.#context
+    return dataDir.isOnDisk && env.peers === undefined ? this.#rebuild : undefined
   }
 
   /** True while `SelfReplacement.finish` runs, which gets a newly joined learner promoted. */
@@ -96,6 +98,7 @@ export class ClusterChoice {
       formation: this.#formation,
       initialRestore: this.#initialRestore,
       rebuild: this.#rebuild,
+      sameHistoryGet: this.#sameHistoryGet,
     }
     const around = { dataDir, report, indexes, onRows, httpGet: this.#httpGet, witnessStore }
     const data = await bootstrap(config, env, { ...parts, ...around }, resources)

@@ -8,6 +8,7 @@
 // The start is the newest valid snapshot with a good `.snap` file. Without one, the log is replayed from its first
 // entry. If that was purged, the start is the newest snapshot record that holds a conf state (from etcd 3.5 on), with
 // no membership data. A restore's record is a start even without its file, because no entry holds the restored keys.
+// So is a record whose term differs from that of the entry at its index, as after the jump of a forced cluster.
 //
 // A store that lost its newest batches needs an earlier start. Then only snapshots up to its applied index count, and
 // all entries after them must exist. If they do not, the newest snapshot is chosen after all.
@@ -234,6 +235,11 @@ class Scan implements RecordVisitor {
     const max = Math.min(this.#hardState.commit, this.#startMax)
     const committed = this.#snapshots.filter(({ record }) => record.index > 0 && record.index <= max)
     const withFile = committed.findLast(({ file }) => file !== undefined)
+    // A snapshot that contradicts the entry at its index holds changes that no replay gives, even if its file is lost.
+    const contradicting = committed.findLast(
+      ({ record }) => (this.#entries[record.index - this.#floor - 1]?.term ?? record.term) !== record.term,
+    )
+    if (contradicting !== undefined && contradicting.record.index > (withFile?.record.index ?? 0)) return contradicting
     // If the newest `.snap` file was deleted, an older one is usable only if the entries after it are still in the log.
     if (withFile !== undefined && withFile.record.index >= this.#floor) return withFile
     if (this.#floor > 0) return committed.findLast(({ record }) => (record.confState?.voters.length ?? 0) > 0)

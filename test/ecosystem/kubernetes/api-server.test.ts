@@ -1,23 +1,21 @@
 // Uses quorate as the store of Kubernetes: its API server writes, lists and watches while the cluster loses its leader,
-// and continues on a snapshot restored as Kubernetes needs it.
+// and keeps running while the cluster is restored, or forced from a stale member.
 //
 // Runs: nightly, alone
-// Needs: kube-apiserver, etcdctl
+// Needs: kube-apiserver
 import { join } from 'node:path'
 import t from 'tap'
 import { matches } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import { etcdctl } from '../../support/etcdctl.js'
+import { quorateCommand } from '../../support/quorate-command.js'
 import { startSecureCluster } from '../../support/secure-cluster.js'
-import { serverCommand } from '../../support/server.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { type ApiResponse, ApiServer, type Thing, type WatchEvent } from './api-server.js'
 
 const MAPS = '/api/v1/namespaces/default/configmaps'
 const COUNT = 40
-/** Increase of the revision by the restore, so that earlier watches are below it. */
-const BUMP = 1_000_000
+const TOKEN = 'unchanged'
 
 const nameOf = (i: number): string => `map-${String(i).padStart(2, '0')}`
 
@@ -73,29 +71,53 @@ t.test('runs the API server of Kubernetes on a cluster', { skip: missingOpenssl 
     expected.map((name) => `ADDED ${name}`),
     'the watch saw each once, in order',
   )
-
-  const [one] = cluster.running
-  const directory = workbench.directory()
-  const snapshot = join(directory, 'snapshot.db')
-  const tls = ['--cacert', lab.path('ca.crt'), '--cert', lab.path('client.crt'), '--key', lab.path('client.key')]
-  t.equal((await etcdctl(one!.clientUrl, [...tls, 'snapshot', 'save', snapshot])).code, 0)
-  const { body: late } = await api.call('DELETE', `${MAPS}/${nameOf(0)}`)
-  t.equal((await listInPages(api)).length, COUNT - 1)
-  const { body: after } = await api.call('GET', MAPS)
-  await api.stop()
-
-  const dataDir = join(directory, 'restored')
-  const [path, args] = serverCommand('quorate')
-  const bump = [`--bump-revision=${BUMP}`, '--mark-compacted']
-  const restore = workbench.spawn(path, [...args, 'snapshot', 'restore', snapshot, '--data-dir', dataDir, ...bump])
-  t.equal((await restore.exited).code, 0, restore.stderr)
-  const restored = await workbench.start('quorate', { dataDir })
-  const second = await ApiServer.start(workbench, lab, [restored.url])
-  t.same(await listInPages(second), expected, `${late.metadata.name ?? nameOf(0)} is back`)
-  const { body: again } = await second.call('GET', MAPS)
-  t.ok(Number(again.metadata.resourceVersion) > Number(after.metadata.resourceVersion), 'revisions only grow')
-  const old: WatchEvent[] = []
-  await second.watch(MAPS, after.metadata.resourceVersion, old)
-  await waitFor('response to an old watch', () => old.length > 0)
-  matches(t, old[0], { type: 'ERROR', object: { code: 410 } }, 'a watcher of the lost state has to list again')
 })
+
+const listed = async (api: ApiServer, query: string): Promise<string> => {
+  const { body } = await api.call<{ items?: Thing[] }>('GET', `${MAPS}?labelSelector=made%3Dhere${query}`)
+  return (body.items ?? []).map(({ metadata }) => metadata.name).join()
+}
+
+for (const recovery of ['snapshot restore', '--force-new-cluster']) {
+  t.test(`a running API server drops what ${recovery} has lost`, { skip: missingOpenssl }, async (t) => {
+    const workbench = new Workbench(t)
+    const lab = workbench.own(new CertificateLab())
+    const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, token: TOKEN })
+    const first = cluster.members[0]!
+    const urls = cluster.members.map(({ clientUrl }) => clientUrl)
+    const api = await ApiServer.start(workbench, lab, urls)
+    await create(api, 'kept')
+    const snapshot = join(workbench.directory(), 'snapshot.db')
+    // A linearizable read lets the member catch up.
+    await first.client.call('KV/Range', { key: Buffer.from('k') })
+    matches(t, await quorateCommand(workbench, ['snapshot', 'save', snapshot, `--endpoints=${first.endpoint}`]), {
+      code: 0,
+    })
+    await first.terminate()
+    for (let i = 0; i < COUNT; i++) await create(api, nameOf(i))
+    const { body: lost } = await api.call('GET', MAPS)
+    await Promise.all(cluster.running.map((member) => member.kill()))
+
+    if (recovery === 'snapshot restore') {
+      first.wipe()
+      const { name, dataDir, peerUrl } = first
+      const flags = [`--name=${name}`, `--data-dir=${dataDir}`, `--initial-advertise-peer-urls=${peerUrl}`]
+      const initial = [`--initial-cluster=${name}=${peerUrl}`, `--initial-cluster-token=${TOKEN}`]
+      matches(t, await quorateCommand(workbench, ['snapshot', 'restore', snapshot, ...flags, ...initial]), { code: 0 })
+    }
+    await first.start({ extra: recovery === 'snapshot restore' ? [] : [recovery] })
+    await create(api, 'new')
+    // With this resource version, the API server answers from its cache.
+    let cached = ''
+    await waitFor('the cache', async () => (cached = await listed(api, '&resourceVersion=0')) === 'kept,new', {
+      detail: () => cached,
+    })
+    t.equal(await listed(api, ''), 'kept,new')
+    const { body: again } = await api.call('GET', MAPS)
+    t.ok(Number(again.metadata.resourceVersion) > Number(lost.metadata.resourceVersion), 'revisions only grow')
+    const old: WatchEvent[] = []
+    await api.watch(MAPS, lost.metadata.resourceVersion, old)
+    await waitFor('response to an old watch', () => old.length > 0)
+    matches(t, old[0], { type: 'ERROR', object: { code: 410 } }, 'a watcher of the lost state has to list again')
+  })
+}

@@ -92,6 +92,17 @@ const RECOVERIES: Readonly<Record<string, Recovery>> = {
       await restore(scene, (...flags) => scene.run('snapshot', 'restore', scene.file, ...flags))
     },
   },
+  '--force-new-cluster': {
+    size: 3,
+    bump: BUMP,
+    keep: async ({ cluster, revision }) => {
+      const stale = cluster.members[0]!
+      await waitFor('the write', async () => Number((await stale.status())?.header.revision) === revision)
+      await stale.terminate()
+      await cluster.leader()
+    },
+    recover: async ({ cluster }) => void (await cluster.members[0]!.start({ extra: ['--force-new-cluster'] })),
+  },
 }
 
 for (const [name, recovery] of Object.entries(RECOVERIES)) {

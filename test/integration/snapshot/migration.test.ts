@@ -157,7 +157,7 @@ t.test('one of three directories becomes a cluster of its own', { skip: missingR
 
   const ours = await membersOn(workbench, 'quorate', etcd.options.directory, etcd)
   const last = ours.members[2]!
-  await last.start({ extra: ['--force-new-cluster'] })
+  await last.start({ extra: ['--force-new-cluster', '--quorate-bump-revision=0'] })
   const { members, ...found } = await factsOf(last.client)
   t.same(found, before)
   t.equal(members.length, 1)

@@ -199,6 +199,6 @@ for (const sample of SAMPLES) {
     matches(t, await frequentCommand(workbench, ['backup', 'verify', ...from]), { code: 0 })
     matches(t, await frequentCommand(workbench, ['backup', 'restore', ...from, '--output', output]), { code: 0 })
     const { stdout } = await frequentCommand(workbench, ['snapshot', 'status', output, '-w', 'json'])
-    matches(t, JSON.parse(stdout), { revision: stored.revision })
+    matches(t, JSON.parse(stdout), { revision: stored.revision + 1e9 })
   })
 }

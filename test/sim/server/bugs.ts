@@ -26,6 +26,7 @@ import { MemoryAccount } from '#src/server/memory/ledger.js'
 import { MemberLoop } from '#src/member/member-loop.js'
 import { Member } from '#src/member/member.js'
 import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.js'
+import { FLAG_ORDER } from '#src/server/bootstrap/plan.js'
 import { MemoryBudget, ServerRunner } from '#src/server/index.js'
 import { StoredLog } from '#src/member/consensus/stored-log.js'
 import { EntrySpans } from '#src/storage/wal/entry-spans.js'
@@ -92,14 +93,24 @@ const PAST_FAULTS = {
   'no disk space is reserved for tombstones': () =>
     patch(DiskSpace.prototype, 'reserveTombstones', () => () => undefined),
   'a large write is taken to fit into the margin': () => patch(SpaceGuard.prototype, 'expect', () => () => undefined),
-  'a member that reopens is forced again': (world: World) =>
+  'a forgotten flag forces again': (world: World) =>
+    patch(
+      ServerRunner.prototype,
+      'open',
+      (original) =>
+        async function (this: ServerRunner, signal) {
+          const { disks } = world.machines.find(({ name }) => name === this.config.name) ?? {}
+          await disks?.data.remove(`${this.config.memberDir}/${FLAG_ORDER}`)
+          return original.call(this, signal)
+        },
+    ),
+  'a forced cluster keeps its revision': () =>
     patch(
       ServerRunner.prototype,
       'open',
       (original) =>
         function (this: ServerRunner, signal) {
-          const flags = world.machines.find(({ process }) => process?.runner === this)?.process?.flags
-          if (flags?.includes('--force-new-cluster') === true) this.config = { ...this.config, forceNewCluster: true }
+          this.config = { ...this.config, flags: { ...this.config.flags, 'quorate-bump-revision': 0 } }
           return original.call(this, signal)
         },
     ),

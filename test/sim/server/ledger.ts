@@ -45,6 +45,8 @@ export function eventOf(encoded: Uint8Array): WatchEvent {
 
 /** History that a new ledger continues. */
 export interface Heritage {
+  /** Revision before the first change. Changes up to there are the keys that a jump of the revision has kept. */
+  readonly firstRevision: number
   readonly changes: readonly Change[]
   /** Revision up to which nothing may be lost. */
   readonly keptRevision: number
@@ -69,7 +71,7 @@ export class Ledger {
   readonly awaited = new Set<() => string>()
   /** Keys of locks that clients hold, with the revision of the grant. */
   readonly held = new Map<string, number>()
-  changes: Change[] = []
+  changes: Change[]
   /** Newest revision that the recorder has seen. */
   revision: number
   /** Highest revision whose compaction was acknowledged. */
@@ -81,12 +83,18 @@ export class Ledger {
   /** Times at which the recorder saw the revisions that delete keys. */
   readonly #deletedMs = new Map<number, number>()
 
-  constructor(world: World, heritage: Heritage = { changes: [], keptRevision: 1 }) {
+  constructor(world: World, heritage: Heritage = { firstRevision: world.firstRevision, changes: [], keptRevision: 1 }) {
     this.#world = world
     this.#heritage = heritage
-    this.revision = world.firstRevision
+    this.revision = world.firstRevision = heritage.firstRevision
+    this.changes = heritage.changes.filter(({ kv }) => kv.modRevision <= heritage.firstRevision)
     this.clock = new ProcessClock(world.timeline)
     void this.#record(new Client(world, this.clock, 'recorder'))
+  }
+
+  /** Returns the history so far, for a runbook that must keep it up to `keptRevision`. */
+  heritage(keptRevision: number): Heritage {
+    return { firstRevision: this.#heritage.firstRevision, changes: this.changes, keptRevision }
   }
 
   /** Returns the highest revision that a member, or any, has reported to a client. */
@@ -195,6 +203,7 @@ function leaseEndsIn(truth: Truth): Map<number, number> {
   const ends = new Map<number, number>()
   const keyCounts = new Map<number | undefined, number>()
   const count = (lease: number | undefined, more: number) => keyCounts.set(lease, (keyCounts.get(lease) ?? 0) + more)
+  for (const { lease } of truth.range(ALL_KEYS, truth.firstRevision)) count(lease, 1)
   for (let revision = truth.firstRevision + 1; revision <= truth.revision; revision++) {
     const changes = truth.changesAt(revision)
     const before = changes.map(({ kv }) => truth.at(kv.key, revision - 1)?.lease)

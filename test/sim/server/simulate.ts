@@ -205,6 +205,8 @@ export const RARE_PATHS: Readonly<Record<string, RegExp>> = {
   'lease inspected': /^lease inspected/,
   'range streamed': /^query: stream/,
   'order ignored': /^log: the order to force a new cluster is done/,
+  'flag forgotten': /^flag forgotten/,
+  'revision raised': /^revision jump/,
   'space freed': /^runbook: free space/,
 }
 

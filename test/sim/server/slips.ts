@@ -9,6 +9,7 @@ import assert from 'node:assert/strict'
 import { type SeededRandom, seededRandom } from '#support/base.js'
 import { restoreSnapshot } from '#src/backup/snapshot/index.js'
 import { ORIGIN_REMEDY } from '#src/base/index.js'
+import { REVISION_BUMP } from '#src/base/index.js'
 import { silentLogger } from '#src/env/index.js'
 import { etcdserverpb, messageOf, mvccpb } from '#src/proto/index.js'
 import { ProcessClock } from '../client/clock.js'
@@ -38,6 +39,8 @@ export interface SlipPlan {
   readonly isEncrypted: boolean
   /** The old cluster has replaced the member, so it takes the ID of a restore under its token for a removed one. */
   readonly wasReplaced: boolean
+  /** The order to force is --force-new-cluster. */
+  readonly hasFlag: boolean
 }
 
 function drawPlan(random: SeededRandom): SlipPlan {
@@ -55,6 +58,7 @@ function drawPlan(random: SeededRandom): SlipPlan {
     hasNewToken: random.chance(40),
     isEncrypted: random.chance(25),
     wasReplaced: random.chance(20),
+    hasFlag: random.chance(50),
   }
 }
 
@@ -96,6 +100,10 @@ class Slip {
     this.#all = [stage.newMachine(), stage.newMachine(), stage.newMachine()]
   }
 
+  get #order(): string {
+    return this.#plan.hasFlag ? '--force-new-cluster' : '--quorate-force-once=1'
+  }
+
   async run(): Promise<void> {
     const { runbook, slip, isLate, hasNewToken } = this.#plan
     const [stage, all] = [this.#stage, this.#all]
@@ -105,7 +113,7 @@ class Slip {
     if (runbook === 'force') {
       this.#keys = await this.#keysAt(first)
       await Promise.all(all.map((machine) => machine.stop()))
-      await stage.serve(first, [...this.#flags(), '--quorate-force-once=1'])
+      await stage.serve(first, [...this.#flags(), this.#order])
       await this.#join(second)
       await this.#prepareJoin(third)
     } else {
@@ -165,7 +173,7 @@ class Slip {
     const { runbook, slip, source, isLate } = this.#plan
     await machine.stop()
     if (slip === 'snapshot') return this.#restore(machine, this.#wrongSnapshot)
-    if (slip === 'order') return void (machine.flags = [...machine.flags, '--quorate-force-once=1'])
+    if (slip === 'order') return void (machine.flags = [...machine.flags, this.#order])
     if (slip === 'repeat') {
       if (runbook === 'replace') await this.#prepareJoin(machine)
       // The order to force is still in the flags.
@@ -178,8 +186,8 @@ class Slip {
       await this.#startAll()
       return this.#prepareJoin(machine)
     }
-    // A whole old copy has no sign that the order was carried out (docs/guarantees.md).
-    if (source !== 'empty') machine.flags = machine.flags.filter((flag) => !flag.startsWith('--quorate-force-once'))
+    // A whole old copy has no sign that the order was carried out, and the others may be down (docs/guarantees.md).
+    if (source !== 'empty') machine.flags = machine.flags.filter((flag) => flag !== this.#order)
     if (runbook === 'archive' && !isLate && source === 'empty') machine.flags = this.#flags('auto')
     const right = machine.disks
     const wrong = this.#wrongDisks.get(machine) ?? new Disks(this.#stage.world.random, right.data.capacityBytes, false)
@@ -327,7 +335,7 @@ export async function restoreMember(
     logger: silentLogger,
     name: machine.name,
     token,
-    bumpRevision: 0,
+    bumpRevision: REVISION_BUMP,
     path: '/snapshot.db',
     skipHashCheck: false,
     dataDir: DATA_DIR,

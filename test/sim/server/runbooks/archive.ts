@@ -77,7 +77,7 @@ export async function restoreArchive(op: Operator): Promise<void> {
   world.network.release(clock)
   await op.until('the recorder', () => world.ledger.revision >= point.revision)
   world.count('runbook: archive')
-  await restore(op, { file, changes: world.ledger.changes, keptRevision: point.revision })
+  await restore(op, { file, ...world.ledger.heritage(point.revision) })
 }
 
 /** Returns the calls that the archiver makes, on a simulated connection. */

@@ -1,12 +1,17 @@
 // Runbooks that force a new cluster.
 
+import { FLAG_ORDER } from '#src/server/bootstrap/plan.js'
 import { readReplacementRecord } from '#src/server/bootstrap/replacement-record.js'
 import { DATA_DIR } from '../disks.js'
 import { LEARNER_READS, type Machine } from '../machine.js'
 import type { Operator } from '../operator.js'
+import { drawBump } from './jump.js'
 import { addMember } from './members.js'
 import { hasAllWrites, partnerOf, tryFormerPartner } from './pair.js'
 import { resume } from './restore.js'
+
+const FORCE = '--force-new-cluster'
+const NO_BUMP = '--quorate-bump-revision=0'
 
 /** docs/operating/lost-majority.md, "With the data of one member". */
 export async function loseMajority(op: Operator): Promise<void> {
@@ -34,17 +39,18 @@ export async function forceFrom(op: Operator, survivor: Machine, promised?: numb
     // Their remedies are obsolete, and would replace the partner a second time while it is added.
     partner.exits = []
   }
-  const { changes, revision } = world.ledger
-  const heritage = { changes, keptRevision: Math.min(revision, promised ?? world.ledger.reportedBy(survivor.name)) }
+  const { ledger } = world
+  const heritage = ledger.heritage(Math.min(ledger.revision, promised ?? ledger.reportedBy(survivor.name)))
   world.endLedger()
   world.machines.splice(0, Infinity, survivor)
   survivor.isReplica = false
   survivor.flags = survivor.flags.filter((flag) => flag !== LEARNER_READS)
-  for (let times = world.random.pick([1, 1, 2]); times > 0; times--) {
+  const [times, bump] = [world.random.pick([1, 1, 2]), drawBump(op)]
+  for (let left = times; left > 0; left--) {
     await survivor.stop()
-    await force(op, survivor)
+    await force(op, survivor, bump)
   }
-  await resume(op, heritage)
+  await resume(op, heritage, times * bump)
   if (partner !== undefined) await tryFormerPartner(op, survivor, partner)
   for (const machine of others.toSorted((a, b) => Number(a.isReplica) - Number(b.isReplica))) {
     world.machines.push(machine)
@@ -57,20 +63,19 @@ export async function forceFrom(op: Operator, survivor: Machine, promised?: numb
   op.treated = survivor
 }
 
-async function force(op: Operator, machine: Machine): Promise<void> {
-  const usual = machine.flags
-  if (op.world.random.chance(50)) {
-    // The order stays in the flags, through all later restarts.
-    machine.start([...usual, `--quorate-force-once=${op.world.nextId()}`])
-    return op.until(`${machine.name} to serve alone`, () => machine.isServing)
-  }
-  machine.start([...usual, '--force-new-cluster'])
+async function force(op: Operator, machine: Machine, bump: number): Promise<void> {
+  const { random } = op.world
+  const usual = machine.flags.filter((flag) => flag !== NO_BUMP).concat(bump === 0 ? NO_BUMP : [])
+  const isFlagUsed = await machine.disks.data.exists(`${DATA_DIR}/member/${FLAG_ORDER}`)
+  const order = isFlagUsed || random.chance(50) ? `--quorate-force-once=${op.world.nextId()}` : FORCE
+  machine.start([...usual, order])
   await op.until(`${machine.name} to serve alone`, () => machine.isServing)
-  // The flag leaves the supervisor's configuration, and the process runs on.
-  machine.flags = usual
+  // The order mostly stays in the flags, through all later restarts. Otherwise the process runs on with it.
+  if (order === FORCE && random.chance(30)) machine.flags = usual
+  else if (order === FORCE) op.world.count('flag forgotten')
 }
 
-/** Follows the runbook for a lost majority on a member that was down, although the others serve. */
+/** Follows the runbook for a lost majority on a member that was down, although the others serve, or will return. */
 export async function forceLate(op: Operator): Promise<void> {
   const { world } = op
   if (op.voters.length < 3 || world.scenario.state === 'new' || op.damaged !== undefined) return
@@ -79,7 +84,7 @@ export async function forceLate(op: Operator): Promise<void> {
   await machine.stop()
   await op.dawdle()
   // Clients that wrote now would have two histories, as with etcd.
-  const heritage = { changes: world.ledger.changes, keptRevision: world.ledger.revision }
+  const heritage = world.ledger.heritage(world.ledger.revision)
   world.endLedger()
   const all = world.machines.splice(0, Infinity, machine)
   const others = all.filter((each) => each !== machine)
@@ -87,7 +92,12 @@ export async function forceLate(op: Operator): Promise<void> {
     (await readReplacementRecord(disks.data, `${DATA_DIR}/member`))?.beganMs
   const before = await Promise.all(others.map(rebuildOf))
   for (const each of all) each.suffered.add('removal')
-  await force(op, machine)
+  // Beside a quorum that it can reach, the member ignores the order.
+  const stopped = world.random.chance(70) ? others : []
+  await Promise.all(stopped.map((each) => each.stop()))
+  // Either cluster may be the one that goes on, so both must have the same revisions.
+  await force(op, machine, 0)
+  for (const each of stopped) each.start()
   await world.timeline.sleep(20_000)
   await Promise.all(all.map((each) => each.stop()))
   const after = await Promise.all(others.map(rebuildOf))

@@ -9,6 +9,7 @@ import { DATA_DIR, type Disks, WAL_DIR } from '../disks.js'
 import type { Heritage } from '../ledger.js'
 import { type Machine, textOf } from '../machine.js'
 import type { Operator } from '../operator.js'
+import { drawBump, historyAfterJump } from './jump.js'
 
 export interface Backup extends Heritage {
   readonly file: Uint8Array
@@ -27,7 +28,11 @@ export async function saveBackup(op: Operator): Promise<void> {
       ({ blob }) => blobs.push(blob) > 0,
     )
     if (keptRevision === undefined || end !== '' || (await op.recorded(from)) === undefined) return false
-    op.backup = { file: Buffer.concat(blobs), keptRevision, changes: [...op.world.ledger.changes] }
+    op.backup = {
+      file: Buffer.concat(blobs),
+      ...op.world.ledger.heritage(keptRevision),
+      changes: [...op.world.ledger.changes],
+    }
     return true
   })
 }
@@ -40,6 +45,7 @@ export async function restore(op: Operator, backup: Backup): Promise<void> {
   world.count('runbook: restore')
   op.token = `restored-${world.nextId()}`
   world.endLedger()
+  const bump = drawBump(op)
   const oldDisks = new Map(machines.map((machine) => [machine, machine.disks]))
   for (const machine of machines) machine.wipe()
   machines.splice(0, Infinity, ...op.voters)
@@ -47,14 +53,14 @@ export async function restore(op: Operator, backup: Backup): Promise<void> {
     const isPlain = !scenario.flags.join().includes('encryption')
     const forgetsLog = scenario.log !== 'usual' && isPlain && world.random.chance(40)
     // A power loss or a full disk may interrupt it.
-    while (!(await restoreMember(op, machine, backup.file, forgetsLog ? oldDisks.get(machine) : undefined))) {
+    while (!(await restoreMember(op, machine, backup.file, bump, forgetsLog ? oldDisks.get(machine) : undefined))) {
       machine.wipe()
       await world.timeline.sleep(500)
     }
     machine.hasServed = true
   }
   for (const machine of machines) machine.start(op.flags(scenario.state))
-  await resume(op, backup)
+  await resume(op, backup, bump)
   op.treated = op.anyVoter
 }
 
@@ -63,6 +69,7 @@ async function restoreMember(
   op: Operator,
   machine: Machine,
   file: Uint8Array,
+  bumpRevision: number,
   forgotten: Disks | undefined,
 ): Promise<boolean> {
   const { machines, scenario, timeline } = op.world
@@ -82,7 +89,7 @@ async function restoreMember(
       logger: silentLogger,
       name,
       token: op.token,
-      bumpRevision: 0,
+      bumpRevision,
       path: '/snapshot.db',
       skipHashCheck: false,
       dataDir: DATA_DIR,
@@ -97,8 +104,8 @@ async function restoreMember(
   return machine.powerLosses === powerLosses
 }
 
-/** Lets clients return after a runbook that may have lost writes. */
-export async function resume(op: Operator, heritage: Heritage): Promise<void> {
+/** Lets clients return after a runbook that may have lost writes, and has raised the revision by `bump`. */
+export async function resume(op: Operator, heritage: Heritage, bump = 0): Promise<void> {
   op.world.admin.forgetToken()
   let revision = 0
   await op.until('the recovered cluster to serve', async () => {
@@ -106,7 +113,9 @@ export async function resume(op: Operator, heritage: Heritage): Promise<void> {
     revision = typeof read === 'string' ? 0 : read.header!.revision
     return revision > 0
   })
-  op.world.beginLedger(heritage, revision)
+  if (bump === 0) return op.world.beginLedger(heritage, revision)
+  op.world.beginLedger(await historyAfterJump(op, heritage, bump), revision)
+  op.world.ledger.compacted = op.world.firstRevision
 }
 
 /** docs/operating/lost-majority.md, "A corrupt member without others". Returns undefined if values are lost. */
@@ -128,8 +137,7 @@ export async function salvage({ world }: Operator, machine: Machine): Promise<Ba
   const { ledger } = world
   return {
     file: disks.data.content(path),
-    changes: ledger.changes,
-    keptRevision: doubts.length > 0 ? revision : ledger.reportedBy(),
+    ...ledger.heritage(doubts.length > 0 ? revision : ledger.reportedBy()),
   }
 }
 
@@ -142,9 +150,8 @@ export async function abandon(op: Operator): Promise<void> {
   world.endLedger()
   for (const machine of machines) machine.wipe()
   machines.splice(0, Infinity, ...op.voters)
-  world.firstRevision = 1
   await op.bootstrap()
-  await resume(op, { changes: [], keptRevision: 1 })
+  await resume(op, { firstRevision: 1, changes: [], keptRevision: 1 })
   if (world.ledger.startRevision > 1) world.violate('two clusters', 'a cluster that starts again has old data')
   op.treated = op.anyVoter
 }

@@ -38,7 +38,7 @@ export class Truth {
   readonly #sortedKeys: readonly string[]
   readonly #revisionsOfValue = new Map<string, number[]>()
 
-  /** `changes` are ordered by revision. */
+  /** `changes` are ordered by revision. Those up to `firstRevision` are the keys that exist at that revision. */
   constructor(changes: readonly Change[], firstRevision = FIRST_REVISION) {
     this.firstRevision = firstRevision
     for (const change of changes) {
@@ -51,7 +51,7 @@ export class Truth {
       }
     }
     this.#sortedKeys = [...this.#keys.keys()].sort()
-    this.revision = changes.at(-1)?.kv.modRevision ?? firstRevision
+    this.revision = Math.max(firstRevision, changes.at(-1)?.kv.modRevision ?? 0)
   }
 
   changesAt(revision: number): readonly Change[] {
@@ -147,6 +147,10 @@ export const checkTruth = (changes: readonly Change[], firstRevision = FIRST_REV
   const alive = new Map<string, KeyValue>()
   let revision = firstRevision
   for (const { type, kv } of changes) {
+    if (kv.modRevision <= firstRevision && revision === firstRevision && firstRevision > FIRST_REVISION) {
+      alive.set(kv.key, kv)
+      continue
+    }
     if (kv.modRevision !== revision && kv.modRevision !== revision + 1)
       violations.push(violation('truth', `the final watch has revision ${kv.modRevision} after ${revision}`))
     revision = kv.modRevision

@@ -67,6 +67,7 @@ export class ChaosCluster {
   /** Current members, read replicas included. */
   #members: ClusterMember[] = []
   readonly #replicas = new Set<ClusterMember>()
+  readonly #etcdMembers = new Set<ClusterMember>()
   /** Removed members. Their processes may still run, and exit by themselves. */
   #former: ClusterMember[] = []
   /** Environment of the members, if they have a witness. */
@@ -252,7 +253,9 @@ export class ChaosCluster {
   async abandonOthers(member: ClusterMember): Promise<readonly ClusterMember[]> {
     const lost = this.#members.filter((other) => other !== member)
     this.#members = [member]
-    member.launch({}, ['--force-new-cluster'])
+    // The checks read the whole history at the end, so it must not be compacted.
+    const keepsHistory = this.#etcdMembers.has(member) ? [] : ['--quorate-bump-revision=0']
+    member.launch({}, ['--force-new-cluster', ...keepsHistory])
     await this.waitHealthy()
     await member.kill()
     member.launch()
@@ -295,8 +298,10 @@ export class ChaosCluster {
     if (this.#witnessEnv !== undefined) member.useFlags({ env: this.#witnessEnv })
     if (isReplica) this.#replicas.add(member)
     if (isReplica || version === undefined) member.useFlags({ extra })
-    else
+    else {
+      this.#etcdMembers.add(member)
       member.useFlags({ kind: 'reference', version, extra: version === '3.5' ? extra : extra.map(withoutExperimental) })
+    }
     return member
   }
 

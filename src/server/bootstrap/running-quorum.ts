@@ -1,0 +1,48 @@
+// Asks the other members whether the cluster still has a quorum, before a new one is forced. A flag that was left in a
+// member's settings, or a disk that was reverted to before its use, would otherwise split a healthy cluster.
+
+import { hexId } from '../../base/index.js'
+import type { FileSystem } from '../../env/index.js'
+import type { MemberRecord } from '../../proto/index.js'
+import type { ServerConfig } from '../config/index.js'
+import { configuredCluster, copiedDiskError } from './copied-disk.js'
+import { type PeerHttpGet, fetchClusterWithId } from './existing-cluster.js'
+import { MEMBER_LIST_TIMEOUT_MS, newReplacementRecord, otherPeerUrls, ownMembership } from './replace/replace.js'
+
+/**
+ * Returns the running voters that are a quorum, with this member or without it; none if there is no such quorum. It
+ * goes by their member lists, since this member's own may be outdated or corrupt.
+ */
+export async function runningQuorum(
+  config: ServerConfig,
+  fs: FileSystem,
+  httpGet: PeerHttpGet,
+): Promise<readonly MemberRecord[]> {
+  const own = await ownMembership(undefined, config, fs)
+  if (own === undefined) return []
+  const lists = new Map<string, readonly MemberRecord[] | undefined>()
+  const ask = (urls: readonly string[]): Promise<unknown> =>
+    Promise.all(
+      otherPeerUrls(urls, config)
+        .filter((url) => !lists.has(url))
+        .map(async (url) => {
+          const cluster = await fetchClusterWithId(hexId(own.clusterId), [url], MEMBER_LIST_TIMEOUT_MS, httpGet)
+          lists.set(url, cluster?.members)
+        }),
+    )
+  await ask(own.urls)
+  // The responses may name members that were added while this one was down.
+  await ask([...lists.values()].flatMap((members = []) => members.flatMap(({ peerUrls }) => peerUrls)))
+  for (const members of lists.values()) {
+    if (members === undefined) continue
+    const self = members.find(({ id }) => id === own.id)
+    // A copy on another machine is forced in order to get a separate cluster. It must not take the original's place.
+    const record = self && newReplacementRecord('lost', own.id, own.clusterId, members, 0)
+    if (record !== undefined && copiedDiskError(configuredCluster(config), record) !== undefined) return []
+    const voters = members.filter(({ isLearner }) => !isLearner)
+    const running = voters.filter((voter) => voter !== self && voter.peerUrls.some((url) => lists.get(url)))
+    const votes = running.length + (self?.isLearner === false ? 1 : 0)
+    if (running.length > 0 && 2 * votes > voters.length) return running
+  }
+  return []
+}

@@ -1,0 +1,222 @@
+// A cluster is forced once, never beside a quorum, and with one jump of its revision: scripted runs of real servers
+// (docs/operating/lost-majority.md).
+//
+// Runs: long, computing
+import assert from 'node:assert/strict'
+import { REVISION_BUMP } from '#src/base/index.js'
+import { etcdserverpb, messageOf } from '#src/proto/index.js'
+import { FLAG_ORDER } from '#src/server/bootstrap/plan.js'
+import { DiskSpace } from '#src/server/disk/disk-space.js'
+import { KV } from './server/client.js'
+import { DATA_DIR } from './server/disks.js'
+import type { Machine } from './server/machine.js'
+import { patch } from './server/patch.js'
+import { type Script, type Stage, type Three, playAll, putOf } from './server/stage.js'
+
+const FORCE = '--force-new-cluster'
+const MEMBER = `${DATA_DIR}/member`
+const IGNORED = /ignored --(force-new-cluster|quorate-force-once), because the members that run are a quorum/
+
+const rangeAt = (revision: number) => messageOf(etcdserverpb.RangeRequest, { key: Buffer.from('k'), revision })
+const revisionAt = async (stage: Stage, at: Machine): Promise<number> =>
+  (await stage.retry(at, KV.range, rangeAt(0))).header!.revision
+const stopAll = (machines: readonly Machine[]): Promise<unknown> => Promise.all(machines.map((each) => each.stop()))
+const sizeAt = ({ member }: Machine): number => member!.state.membership.members().length
+
+/** Forces the first of three members at revision 2, and leaves the flag in its settings. The others rejoin empty. */
+async function recover(stage: Stage, ...flags: string[]): Promise<Three> {
+  const all = (await stage.bootstrapOnce(3, 'auto', ...flags)) as Three
+  const [forced, ...lost] = all
+  await stage.put(forced, 'k')
+  for (const machine of lost) machine.wipe()
+  await forced.stop()
+  await stage.serve(forced, [...forced.flags, FORCE])
+  for (const machine of lost) await stage.serve(machine, stage.flags('join'))
+  await stage.voters(forced)
+  return all
+}
+
+/** Bootstraps members that keep etcd's file. */
+async function bootstrapWithFile(stage: Stage, count: number): Promise<[Machine, ...Machine[]]> {
+  const all = (await stage.bootstrapOnce(count, 'new', '--quorate-etcd-database=1s')) as [Machine]
+  await stage.put(all[0], 'k')
+  await stage.until('the first file', () => hasFile(all[0]))
+  return all
+}
+
+const hasFile = ({ disks }: Machine): Promise<boolean> => disks.data.exists(`${MEMBER}/snap/db`)
+
+async function removeStore({ disks }: Machine): Promise<void> {
+  for (const name of ['store', 'store.next']) await disks.data.removeTree(`${MEMBER}/${name}`)
+}
+
+/**
+ * Cuts the power at each operation of the disk in turn, and starts again, every other time without the flag. The log's
+ * end has a comparison of revisions, which fails if it is applied after the jump.
+ */
+const crashesAtEveryWrite =
+  (count: number): Script =>
+  async (stage) => {
+    const { timeline } = stage.world
+    const [survivor, ...lost] = await bootstrapWithFile(stage, count)
+    const usual = survivor.flags
+    await timeline.sleep(3000)
+    await stage.put(survivor, 'k')
+    const compare = messageOf(etcdserverpb.Compare, {
+      key: Buffer.from('k'),
+      target: etcdserverpb.CompareTarget.MOD,
+      modRevision: 3,
+    })
+    const success = [messageOf(etcdserverpb.RequestOp, { requestPut: putOf('k/compared') })]
+    await stage.retry(survivor, KV.txn, messageOf(etcdserverpb.TxnRequest, { compare: [compare], success }))
+    for (const machine of [survivor, ...lost]) machine.kill()
+    const before = await survivor.disks.copy()
+    let finishedLater = 0
+    for (let operations = 1, isCut = true; isCut; operations++) {
+      for (const keepsFlag of [true, false]) {
+        const { data } = (survivor.disks = await before.copy())
+        const last = data.operations + operations
+        survivor.startOnce([...usual, FORCE])
+        const isOpen = (): boolean => survivor.log.includes('bootstrap successfully')
+        await stage.until('the operation', () => data.operations >= last || isOpen(), 0.02)
+        isCut = !isOpen()
+        survivor.cutPower(1)
+        await timeline.sleep(5)
+        survivor.startOnce(keepsFlag ? [...usual, FORCE] : usual)
+        await stage.until('the next start', isOpen)
+        if (!keepsFlag && survivor.member?.header().revision !== 4 + REVISION_BUMP) await timeline.sleep(200)
+        // Without the flag, the cluster is either the old one or the forced one.
+        if (keepsFlag || survivor.member!.header().revision > 4 || sizeAt(survivor) === 1) {
+          const revision = await revisionAt(stage, survivor)
+          if (keepsFlag || count > 1 || revision !== 4) assert.equal(revision, 4 + REVISION_BUMP, `at ${operations}`)
+          assert.deepEqual([await stage.count(survivor, 'k'), sizeAt(survivor)], [2, 1])
+          if (!keepsFlag && survivor.log.includes('raised the revision')) finishedLater++
+        }
+        survivor.kill()
+      }
+    }
+    assert(finishedLater > 0, 'no start without the flag has finished a jump')
+  }
+
+// A member leaves more space free beside etcd's file than a simulated disk has. Larger ones are slow to copy.
+patch(DiskSpace.prototype, 'keptFreeBytes', () => () => 0)
+
+await playAll({
+  'the jump survives a power loss at every write': crashesAtEveryWrite(3),
+  'the jump of a cluster of one survives it too': crashesAtEveryWrite(1),
+
+  async 'joiners get the jump, and the history before it is compacted'(stage) {
+    for (const machine of await recover(stage)) {
+      assert.equal(await revisionAt(stage, machine), 2 + REVISION_BUMP)
+      assert.match(String(await stage.client.call(machine, KV.range, rangeAt(2))), /has been compacted/)
+    }
+    await stage.checkHashes()
+  },
+
+  async 'the opt-out keeps the revision and the history'(stage) {
+    const [forced] = await recover(stage, '--quorate-bump-revision=0')
+    assert.equal(await revisionAt(stage, forced), 2)
+    await stage.call(forced, KV.range, rangeAt(1))
+  },
+
+  async 'a lost store is not rebuilt from the log before the jump, and a used flag lets it heal'(stage) {
+    const [forced] = await recover(stage)
+    await forced.stop()
+    await removeStore(forced)
+    await stage.serve(forced)
+    assert.match(forced.log, /rebuilding this member from the others/)
+    assert.equal(await revisionAt(stage, forced), 2 + REVISION_BUMP)
+  },
+
+  async "etcd's file gets the jump, and so does a store that is imported from it"(stage) {
+    const [only] = await bootstrapWithFile(stage, 1)
+    await only.stop()
+    await stage.serve(only, [...only.flags, FORCE])
+    await stage.until('the file', () => hasFile(only))
+    only.kill()
+    await removeStore(only)
+    await stage.serve(only)
+    assert.equal(await revisionAt(stage, only), 2 + REVISION_BUMP)
+  },
+
+  async 'a forgotten flag does nothing while the others are down, and acts again after a start without it'(stage) {
+    const all = await recover(stage)
+    const [forced] = all
+    await stopAll(all)
+    forced.startOnce()
+    await stage.world.timeline.sleep(10_000)
+    assert.deepEqual([forced.isServing, sizeAt(forced)], [false, 3])
+    assert.match(forced.log, /order to force a new cluster is done.*--quorate-force-once/)
+    await forced.stop()
+    forced.startOnce(stage.flags('join'))
+    await stage.world.timeline.sleep(10_000)
+    await forced.stop()
+    await stage.serve(forced, [...forced.flags, FORCE])
+    assert.deepEqual([await revisionAt(stage, forced), sizeAt(forced)], [2 + 2 * REVISION_BUMP, 1])
+  },
+
+  async 'a flag that no file records is ignored beside a quorum, counts as used, and has a remedy'(stage) {
+    const all = await recover(stage)
+    const [forced, second, third] = all
+    await forced.stop()
+    await forced.disks.data.remove(`${MEMBER}/${FLAG_ORDER}`)
+    await stage.put(second, 'k/acknowledged')
+    await third.stop()
+    await stage.serve(forced)
+    assert.match(forced.log, IGNORED)
+    assert.equal(await stage.count(forced, 'k/'), 1)
+    await stopAll(all)
+    forced.startOnce()
+    await stage.world.timeline.sleep(10_000)
+    assert.equal(sizeAt(forced), 3)
+    await forced.stop()
+    await stage.serve(forced, [...forced.flags, '--quorate-force-once=again'])
+    assert.equal(sizeAt(forced), 1)
+  },
+
+  async 'an order is ignored on a disk from before its use, beside a quorum'(stage) {
+    const [first, second] = (await stage.bootstrapOnce(2)) as [Machine, Machine]
+    await first.stop()
+    await stage.serve(first, [...first.flags, '--quorate-force-once=a'])
+    assert.match(first.log, IGNORED)
+    await stage.voters(second)
+  },
+
+  async 'a second member is not forced beside the first'(stage) {
+    const all = (await stage.bootstrapOnce(3)) as Three
+    await stopAll(all)
+    await stage.serve(all[0], [...all[0].flags, FORCE])
+    all[1].startOnce([...all[1].flags, FORCE])
+    await stage.until('the flag to be ignored', () => IGNORED.test(all[1].log))
+  },
+
+  async 'running members that are no quorum do not prevent it'(stage) {
+    const [first, , ...lost] = (await stage.bootstrapOnce(5)) as [Machine, ...Machine[]]
+    for (const machine of lost) machine.wipe()
+    await first.stop()
+    await stage.serve(first, [...first.flags, FORCE])
+    assert.equal(sizeAt(first), 1)
+  },
+
+  async 'a copy on another machine is forced into a cluster of its own'(stage) {
+    const all = (await stage.bootstrapOnce(3)) as Three
+    await all[0].stop()
+    const copy = stage.newMachine()
+    copy.disks = await all[0].disks.copy()
+    await stage.serve(all[0])
+    await stage.serve(copy, [...stage.flags('new', [copy]), FORCE])
+    assert.equal(sizeAt(copy), 1)
+    await stage.voters(all[0], all)
+  },
+
+  async 'a flag that an empty directory has ignored does not act later'(stage) {
+    const all = (await stage.bootstrapOnce(3, 'new', FORCE)) as Three
+    await stopAll(all)
+    for (const machine of all) {
+      machine.startOnce()
+      await stage.world.timeline.sleep(5000)
+    }
+    await stage.voters(all[0])
+    assert.equal(await revisionAt(stage, all[0]), 1)
+  },
+})
