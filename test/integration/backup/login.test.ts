@@ -1,8 +1,11 @@
-// An archiver with a password follows real etcd through `auth enable` and through a restore.
+// An archiver with a password follows real etcd through `auth enable` and through a restore, and keeps
+// up with changes of users.
 // Needs: etcd 3.7
 import { join } from 'node:path'
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
+import { rejects } from '#support/match.js'
+import { GrpcClient } from '../../support/grpc-client.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { relayTo } from '../embed/relay.js'
@@ -25,9 +28,11 @@ t.test('saves a snapshot with authentication, and logs in again at a cluster wit
   const restoredAfter = async (snapshots: number): Promise<string> => {
     const isSaved = (): boolean => archivers.log.split('saved a full snapshot').length > snapshots
     await waitFor(`snapshot ${snapshots}`, isSaved, { detail: () => archivers.log })
+    const span = [...archivers.log.matchAll(/full-\d+-\d+-(\w+)\.db/g)].at(-1)![1]!
     return operator.run(
       'backup',
       'restore',
+      `--span=${span}`,
       '--from',
       archivers.directory,
       '--output',
@@ -42,3 +47,33 @@ t.test('saves a snapshot with authentication, and logs in again at a cluster wit
   await first.kill()
   t.match(await restoredAfter(3), /^Restored revision 1,/)
 })
+
+for (const kind of ['reference', 'quorate'] as const) {
+  t.test(`a restore brings back neither a deleted user nor an old password: ${kind}`, async (t) => {
+    const workbench = new Workbench(t)
+    const { endpoint } = await workbench.start(kind, { flags: AUTH_FLAGS })
+    const { auth } = await new Operator(workbench, endpoint).connect()
+    for (const name of ['root', 'leaver']) await auth.addUser(name, 'old')
+    await auth.grantRole('root', 'root')
+    const archivers = new Archivers(workbench, endpoint, seededRandom(1), ['--full-every=24h'])
+    const saved = (count: number): Promise<unknown> =>
+      waitFor(`snapshot ${count}`, () => archivers.log.split('saved a full snapshot').length > count, {
+        detail: () => archivers.log,
+      })
+    archivers.start()
+    await saved(1)
+    await auth.removeUser('leaver')
+    await saved(2)
+    await auth.setPassword('root', 'new')
+    await archivers.stop()
+
+    const restored = await workbench.start('quorate', { flags: [`--quorate-restore-from=${archivers.directory}`] })
+    const client = workbench.own(new GrpcClient(restored.endpoint))
+    t.same((await client.call<{ users: string[] }>('Auth/UserList')).users, ['root'])
+    await client.call('Auth/AuthEnable')
+    await client.call('Auth/Authenticate', { name: 'root', password: 'new' })
+    await rejects(t, client.call('Auth/Authenticate', { name: 'root', password: 'old' }), {
+      message: /authentication failed/,
+    })
+  })
+}

@@ -55,6 +55,9 @@ const REPORT_EVERY_MS = 60_000
 const LAG_MAX_MS = 60_000
 /** Longest wait for a slow or hanging store at shutdown. */
 const STOP_MAX_MS = 5_000
+/** Longest waits before that: for the cluster's auth state, and for a snapshot with it. Kubernetes kills after 30 s. */
+const STOP_ASK_MAX_MS = 3_000
+const STOP_SNAPSHOT_MAX_MS = 20_000
 
 export class Archiver {
   readonly #options: ArchiverOptions
@@ -73,7 +76,13 @@ export class Archiver {
   /** Aborts the current `ArchiverSession`. The archiver then starts another, unless it is stopping. */
   #session = new AbortController()
   #position: ArchivePosition | undefined
+  /** Newest session that has followed the cluster. */
+  #following: ArchiverSession | undefined
   #auth: AuthState | undefined
+  /** Auth state in the newest snapshot; until that is known, the first one that the cluster has reported. */
+  #archivedAuth: AuthState | undefined
+  /** Set while a stop waits for a snapshot; called after each one. */
+  #onArchived: (() => void) | undefined
   /** Client URLs that the cluster has reported. */
   #memberUrls: readonly string[] = []
   #running: Promise<unknown> | undefined
@@ -166,23 +175,18 @@ export class Archiver {
     this.#keyCheck?.noteKeys(isAnyGone)
   }
 
-  /** Writes the received events, waiting a few seconds for the store at most. Idempotent. */
+  /** Writes changed users and the received events, and waits for the store only for a limited time. Idempotent. */
   close(): Promise<void> {
     return (this.#closed ??= this.#close())
   }
 
   async #close(): Promise<void> {
+    await this.#saveAuth()
     this.#stopping.abort()
     this.#session.abort()
     for (const endpoints of Object.values(this.#options.endpoints)) endpoints.close()
-    const ended = this.#end().then(() => true)
-    const { clock, logger, store } = this.#options
-    const late = new AbortController()
-    const isEnded = await Promise.race([ended, pause(clock, STOP_MAX_MS, late.signal).then(() => false)])
-    late.abort()
-    if (!isEnded) {
-      // Nothing awaits `ended` any more, so a later failure would be an unhandled rejection.
-      ended.catch(() => undefined)
+    const { logger, store } = this.#options
+    if (!(await this.#endsWithin(STOP_MAX_MS, this.#end()))) {
       logger.warn('backup: the store does not answer, stopping without it', { place: store.location })
     }
     const missing = this.#log.missing
@@ -192,6 +196,38 @@ export class Archiver {
       'stored-revision': missing.after,
       'received-revision': missing.to,
     })
+  }
+
+  /** Waits for a snapshot if users, roles or authentication have changed. The watch goes on meanwhile. */
+  async #saveAuth(): Promise<void> {
+    if (this.#following === undefined) return
+    const isReached = await this.#endsWithin(STOP_ASK_MAX_MS, this.#following.askAuth()).catch(() => false)
+    // Later changes do not count, or a busy cluster would delay every stop.
+    const wanted = this.#auth
+    const isArchived = (): boolean =>
+      wanted === undefined ||
+      (this.#archivedAuth!.revision >= wanted.revision &&
+        (wanted.isEnabled === undefined || this.#archivedAuth!.isEnabled === wanted.isEnabled))
+    if (isReached && !isArchived()) {
+      const archived = new Promise<void>((resolve) => (this.#onArchived = () => isArchived() && resolve()))
+      await this.#endsWithin(STOP_SNAPSHOT_MAX_MS, archived)
+    }
+    if (isArchived()) return
+    const { logger, store } = this.#options
+    logger.warn('backup: the last changes of users are not stored; the next run saves them', { place: store.location })
+  }
+
+  /** Resolves with false if `work` takes longer. It then goes on, and its failure is ignored. */
+  async #endsWithin(timeoutMs: number, work: Promise<void>): Promise<boolean> {
+    const late = new AbortController()
+    try {
+      return await Promise.race([
+        work.then(() => true),
+        pause(this.#options.clock, timeoutMs, late.signal).then(() => false),
+      ])
+    } finally {
+      late.abort()
+    }
   }
 
   async #end(): Promise<void> {
@@ -210,7 +246,7 @@ export class Archiver {
     const runSession = async (member: Endpoint): Promise<void> => {
       this.#session = new AbortController()
       if (isLocked()) throw new ArchiveGapError(this.#locked!.reason)
-      await new ArchiverSession({
+      const session = new ArchiverSession({
         member,
         clock,
         metrics: this.#metrics,
@@ -231,13 +267,18 @@ export class Archiver {
             archive: this.#id,
           })
           position = this.#position = reached
+          this.#following = session
           isFollowing = true
           this.#metrics.health.set('unproven_member', undefined)
           if (isLocked()) this.#session.abort()
         },
         onMembers: (urls) => this.#learn(urls),
-        onAuth: (auth) => (this.#auth = auth),
-      }).run()
+        onAuth: (auth) => {
+          this.#auth = auth
+          this.#archivedAuth ??= auth
+        },
+      })
+      await session.run()
       if (isLocked()) throw new ArchiveGapError(this.#locked!.reason)
     }
     /** Follows the cluster through one member. A gap is not that member's fault, so it also serves the new timeline. */
@@ -297,6 +338,11 @@ export class Archiver {
       position: () => this.#position,
       storedTimeline: () => this.#log.storedTimeline,
       auth: () => this.#auth,
+      onArchived: (auth) => {
+        this.#archivedAuth = auth
+        this.#onArchived?.()
+      },
+      isStopping: () => this.#onArchived !== undefined,
       prune: () => this.#prune(),
       onSaved: () => this.#keyCheck?.noteFull(),
       signal: this.#stopping.signal,

@@ -10,6 +10,7 @@ import { type ByteSource, EtcdDatabase, openSnapshot } from '../../../storage/in
 import { type FullSnapshotFile, fullSnapshotName, NAME_TIME_RESOLUTION_MS, timelinesOf } from '../names.js'
 import { stoppableSource } from '../stoppable-source.js'
 import type { ArchiveReader, ArchiveStore } from '../store.js'
+import { AuthSnapshots, type SavedSnapshot } from './auth-snapshots.js'
 import { NO_SNAPSHOT } from './health.js'
 import { type SameClusterCheck, Unproven } from './same-cluster-check.js'
 import type { ArchiverMetrics } from './metrics.js'
@@ -18,8 +19,6 @@ import { type ArchivePosition, type AuthState, readClusterRevision } from './ses
 const LOOK_EVERY_MS = 500
 /** Interval at which the archive is listed: a lifecycle rule or a person may have removed its snapshot. */
 const LIST_EVERY_MS = 300_000
-/** Shortest interval between two snapshots that are taken only for changed users or roles. */
-const AUTH_PAUSE_MS = 600_000
 /** Revision of the users and roles in a cluster that never had any. */
 const UNUSED_AUTH_REVISION = 1
 /** Placeholder for the auth state of a snapshot that cannot be read. It makes a new snapshot due at once. */
@@ -44,6 +43,10 @@ export interface FullSnapshotOptions {
   readonly storedTimeline: () => string | undefined
   /** Returns the auth state that a member reported last; undefined before the first report. */
   readonly auth: () => AuthState | undefined
+  /** Called when the auth state in the newest snapshot is known, and after each new one. */
+  readonly onArchived: (auth: AuthState) => void
+  /** True while a stop waits for a snapshot, which then needs no rest before it. */
+  readonly isStopping: () => boolean
   /** Frees space before each snapshot. */
   readonly prune: () => Promise<void>
   readonly onSaved: () => void
@@ -57,7 +60,7 @@ export const takeFullSnapshots = async (options: FullSnapshotOptions): Promise<v
   let timeline = ''
   let dueMs = 0
   let listedMs = -Infinity
-  let takenMs = -Infinity
+  const forAuth = new AuthSnapshots()
   /** Auth state that the newest snapshot contains. */
   let archived: AuthState | undefined
   /**
@@ -73,12 +76,15 @@ export const takeFullSnapshots = async (options: FullSnapshotOptions): Promise<v
     if (current === undefined) continue
     if (live !== undefined && archived === undefined) {
       archived = await archivedAuth(options, current.timeline, live)
+      if (archived !== UNREADABLE) options.onArchived(archived)
       listedMs = -Infinity
     }
     const nowMs = clock.monotonicMs()
     const isSwitched = live !== stale && live?.isEnabled !== undefined && live.isEnabled !== archived?.isEnabled
-    const hasOtherUsers = live?.revision !== archived?.revision && nowMs >= takenMs + AUTH_PAUSE_MS
-    const isOutdated = archived === UNREADABLE || isSwitched || hasOtherUsers
+    const hasChanged = isSwitched || live?.revision !== archived?.revision
+    // `auth enable` does not wait: until it is archived, a restore exposes the keys.
+    const isUrgent = (isSwitched && live.isEnabled) || options.isStopping()
+    const isOutdated = archived === UNREADABLE || (hasChanged && (isUrgent || !forAuth.isResting(nowMs)))
     const isListed = current.timeline === timeline && nowMs < listedMs + LIST_EVERY_MS
     if (isListed && !isOutdated && !isDue(options, dueMs)) continue
     try {
@@ -99,19 +105,23 @@ export const takeFullSnapshots = async (options: FullSnapshotOptions): Promise<v
       }
       await prune()
       let unproven = 0
-      const { name, isEnabled } = await endpoints.follow((member) => takeFull(options, member, current), {
+      const startMs = clock.monotonicMs()
+      const saved = await endpoints.follow((member) => takeFull(options, member, current), {
         signal,
         retries: (error) => error instanceof Unproven && ++unproven < endpoints.urls.length,
       })
+      const { name, isEnabled } = saved
       archived = live && { revision: live.revision, isEnabled }
       stale = options.auth()
-      takenMs = clock.monotonicMs()
+      if (archived !== undefined) options.onArchived(archived)
       metrics.fullTime.set(Math.floor(clock.wallMs() / 1000))
       metrics.health.set('no_snapshot', undefined)
       metrics.health.set('snapshot_failed', undefined)
       logger.info('backup: saved a full snapshot', { file: `${store.location}/${name}` })
       options.onSaved()
       retryMs = RETRY_MIN_MS
+      if (isOutdated && isRestorable) await thinOut(options, forAuth, saved, startMs)
+      else forAuth.noteOther(saved)
     } catch (error) {
       if (signal.aborted) return
       metrics.fullErrors.inc()
@@ -120,6 +130,23 @@ export const takeFullSnapshots = async (options: FullSnapshotOptions): Promise<v
       await pause(clock, retryMs, signal)
       retryMs = Math.min(RETRY_MAX_MS, retryMs * 2)
     }
+  }
+}
+
+/** Removes the snapshot that `saved` replaces, if any. */
+const thinOut = async (
+  { store, clock, logger }: FullSnapshotOptions,
+  forAuth: AuthSnapshots,
+  saved: SavedSnapshot,
+  startMs: number,
+): Promise<void> => {
+  const replaced = forAuth.note(saved, startMs, clock.monotonicMs())
+  try {
+    // A clock that was set back can give two snapshots the same name.
+    if (replaced !== undefined && replaced !== saved.name) await store.remove(replaced)
+  } catch (error) {
+    forAuth.noteUnremoved(clock.monotonicMs())
+    logger.warn('backup: cannot remove old files', { place: store.location, error })
   }
 }
 
@@ -163,12 +190,11 @@ const fullsOf = async (store: ArchiveStore, timelineId: string): Promise<readonl
 const newestMsOf = (fulls: readonly FullSnapshotFile[], nowMs: number): number =>
   Math.max(0, ...fulls.map(({ timeMs }) => timeMs).filter((ms) => ms <= nowMs + NAME_TIME_RESOLUTION_MS))
 
-/** Resolves with the name of the snapshot, and whether authentication is enabled in it. */
 const takeFull = async (
   options: FullSnapshotOptions,
   endpoint: Endpoint,
   current: ArchivePosition,
-): Promise<{ name: string; isEnabled: boolean }> => {
+): Promise<SavedSnapshot> => {
   const { store, clock, clusterCheck, position, signal } = options
   const member = await clusterCheck.admit(endpoint, position())
   const known = current.revisions.complete

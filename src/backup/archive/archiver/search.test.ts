@@ -1,7 +1,7 @@
 // Runs the whole archiver through weeks of a site's life: writes, quiet hours and days, restarts, outages longer than
-// `--keep`, new clusters, and switches of authentication. After each step:
+// `--keep`, new clusters, changes of users, and switches of authentication. After each step:
 //
-// - the newest state restores, with the keys and the authentication of the model;
+// - the newest state restores, with the keys, users and authentication of the model;
 // - the last state of a lost cluster restores until its successor is older than `--keep`;
 // - if the newest state does not restore, `verify --replay` fails. Each seed ends by losing its files one by one.
 
@@ -13,10 +13,10 @@ import type { History } from '#support/backup/archive/history.js'
 import { forSeeds, hasFixedSeeds, type SeededRandom, seedsToRun } from '#support/base.js'
 import { HandClock } from '#support/env.js'
 import { concatBytes } from '../../../base/index.js'
-import { noMetrics, silentLogger } from '../../../env/index.js'
-import { memorySource } from '../../../storage/index.js'
+import { noMetrics, pause, silentLogger } from '../../../env/index.js'
+import { EtcdDatabase, memorySource, openSnapshot } from '../../../storage/index.js'
 import { Archive } from '../archive.js'
-import { oldLogsWithNewChanges } from '../point-in-time.js'
+import { oldLogsWithNewChanges, type RecoveryTarget } from '../point-in-time.js'
 import { replayArchive } from '../replay.js'
 import { openPointInTime } from '../restore.js'
 import type { ArchiveStore } from '../store.js'
@@ -122,6 +122,13 @@ class Site {
     this.#store.logAgeMaxMs = ms
   }
 
+  /** Returns the auth state of the snapshot that a restore uses. */
+  async authAt(target: RecoveryTarget): Promise<{ revision: number; enabled: boolean }> {
+    const archive = await Archive.open(this.files)
+    const { base } = await openPointInTime({ archive, target, bumpRevision: 0, onCorruption: assert.ifError })
+    return (await EtcdDatabase.open((await openSnapshot(await this.files.open(base.name))).database)).auth()
+  }
+
   async check(): Promise<void> {
     await this.clock.advance(SETTLE_MS)
     const { history, isAuthEnabled } = this.cluster
@@ -130,6 +137,7 @@ class Site {
     assert.equal(await history.restore(archive, NEWEST), history.revision)
     const { state, timeline, base, revision } = await restoreNewest(archive)
     assert.equal(state.isAuthEnabled, isAuthEnabled, 'authentication is restored wrong')
+    assert.equal((await this.authAt(NEWEST)).revision, this.cluster.authRevision, 'users are restored wrong')
     if (!this.#mayBeOverdue)
       assert.equal(
         (await oldLogsWithNewChanges(archive, timeline, base, revision)).length,
@@ -166,6 +174,7 @@ const play = async (random: SeededRandom): Promise<void> => {
     [4, () => site.clock.skip(random.pick([3 * HOUR_MS, DAY_MS, 3 * DAY_MS]))],
     [3, () => site.restartMember(isOld)],
     [random.pick([0, 2]), switchAuth],
+    [random.pick([0, 4]), () => site.cluster.authRevision++],
     [random.pick([0, 2]), () => outage(random.pick([write, switchAuth, () => undefined]))],
     [random.pick([0, 2]), () => outage(replace)],
   ]
@@ -223,6 +232,63 @@ t.test('a snapshot is repeated only if its own authentication differs from a lat
     t.equal(cluster.snapshots, isSwitchedBack ? 2 : 1)
     await site.stop()
   }
+})
+
+t.test('frequent changes of users are each archived within seconds, in few files', async (t) => {
+  const site = new Site()
+  const { cluster, clock } = site
+  await site.start()
+  await site.check()
+  const past: { timeMs: number; revision: number; isEnabled: boolean }[] = []
+  for (let i = 0; i < 40; i++) {
+    cluster.authRevision++
+    if (i >= 20) cluster.isAuthEnabled = i % 2 === 0
+    cluster.toggle(['a'])
+    await site.check()
+    past.push({ timeMs: clock.wallMs() - 1, revision: cluster.authRevision, isEnabled: cluster.isAuthEnabled })
+    await clock.advance(1000)
+  }
+  const { fulls } = (await Archive.open(site.files)).timelines[0]!
+  t.equal(fulls.length, 13, 'the first, a burst of ten, the first with authentication, and the newest')
+  for (const [i, { timeMs, revision, isEnabled }] of past.entries()) {
+    const restored = await site.authAt({ kind: 'time', timeMs })
+    if (i < 10) t.equal(restored.revision, revision)
+    if (isEnabled) t.ok(restored.enabled)
+  }
+  clock.skip(600_000)
+  cluster.authRevision++
+  await site.check()
+  t.equal((await Archive.open(site.files)).timelines[0]!.fulls.length, 14, 'one more stays after ten minutes')
+  await site.stop()
+})
+
+t.test('a slow snapshot delays the next one for users, but not at a stop', async (t) => {
+  const site = new Site()
+  const { cluster, clock } = site
+  await site.start()
+  await site.check()
+  cluster.onSnapshot = () => pause(clock, 10_000, new AbortController().signal)
+  const changeUsers = async (waitMs: number): Promise<number> => {
+    cluster.authRevision++
+    await clock.advance(waitMs)
+    return cluster.snapshots
+  }
+  t.equal(await changeUsers(SETTLE_MS), 2, 'the first change does not wait')
+  t.equal(await changeUsers(40_000), 2)
+  t.equal(await changeUsers(25_000), 3)
+  cluster.authRevision++
+  await Promise.all([site.stop(), clock.advance(12_000)])
+  t.equal((await site.authAt(NEWEST)).revision, cluster.authRevision)
+})
+
+t.test('a stop gives up a snapshot that keeps failing', async (t) => {
+  const site = new Site()
+  await site.start()
+  await site.check()
+  site.cluster.onSnapshot = () => assert.fail('no space')
+  site.cluster.authRevision++
+  await Promise.all([site.stop(), site.clock.advance(21_000)])
+  t.ok(site.cluster.snapshots > 2)
 })
 
 t.test('two snapshots of one revision within a second get different names', async () => {

@@ -275,15 +275,17 @@ export class ArchiverSession {
       // Learners do not serve the requests that are needed here.
       const urls = members.filter(({ isLearner }) => !isLearner).flatMap(({ clientUrls }) => clientUrls)
       onMembers(urls.sort())
-      await this.#askAuth()
+      await this.askAuth()
       await pause(clock, MEMBERS_EVERY_MS, this.#ended.signal)
     }
   }
 
-  async #askAuth(): Promise<void> {
+  /** Asks for the state of authentication, and passes it to `onAuth`. Fails at once if the session has ended. */
+  async askAuth(): Promise<void> {
     const { member, onAuth } = this.#options
     const call = { timeoutMs: CALL_TIMEOUT_MS, signal: this.#ended.signal }
     const request = new etcdserverpb.AuthStatusRequest()
+    call.signal.throwIfAborted()
     try {
       const ask = () => member.unary(AuthService, AuthService.methods.authStatus, request, call)
       const { authRevision, enabled } = await this.#behindEvents(ask)

@@ -12,11 +12,13 @@ const CREATED = etcdserverpb.WatchResponseCodec.encode(messageOf(etcdserverpb.Wa
 export class ModelCluster {
   readonly history = new History()
   isAuthEnabled = false
+  /** Revision of the users and roles. */
+  authRevision = 1
   /** False as in etcd 3.4. */
   hasAuthStatus = true
   snapshots = 0
   /** Runs before a snapshot takes its content. */
-  onSnapshot = (): void => undefined
+  onSnapshot = (): unknown => undefined
   readonly #id: bigint
   #connections = 0
   #wake = (): void => undefined
@@ -40,7 +42,7 @@ export class ModelCluster {
     const unary = async (_: unknown, { name }: { name: string }): Promise<object> => {
       if (name === 'AuthStatus' && !this.hasAuthStatus) throw new EtcdError('UNIMPLEMENTED', 'unknown method')
       const header = { clusterId: this.#id, revision: this.history.revision }
-      return { header, members: [], leases: [], authRevision: 1, enabled: this.isAuthEnabled }
+      return { header, members: [], leases: [], authRevision: this.authRevision, enabled: this.isAuthEnabled }
     }
     const stream = (...call: Parameters<Link['stream']>) =>
       call[1].name === 'Watch' ? this.#watch(...call) : this.#snapshot()
@@ -55,9 +57,12 @@ export class ModelCluster {
 
   async *#snapshot(): AsyncGenerator<unknown> {
     this.snapshots++
-    this.onSnapshot()
+    await this.onSnapshot()
+    const revision = Buffer.alloc(8)
+    revision.writeBigUInt64BE(BigInt(this.authRevision))
     const auth = bucketOf('auth', [
       { key: Buffer.from('authEnabled'), value: Uint8Array.of(Number(this.isAuthEnabled)) },
+      { key: Buffer.from('authRevision'), value: revision },
     ])
     yield { blob: await this.history.snapshot(this.history.revision, undefined, [auth]) }
   }
