@@ -82,8 +82,13 @@ async function olderEtcdAt(urls: readonly string[], clusterId: ClusterId, httpGe
     const release = releaseWithTxnChecks(version)
     return release === undefined ? undefined : { url, version, release }
   }
-  const answers = await Promise.all(urls.map((url) => ask(url).catch(() => undefined)))
-  return answers.includes('quorate') ? [] : answers.filter((answer) => typeof answer === 'object')
+  const answers = urls.map((url) => ask(url).catch(() => undefined))
+  // The first answer of quorate decides, so that a member which is down delays no join to a cluster of ours.
+  const isMixed = Promise.any(
+    answers.map(async (answer) => (await answer) === 'quorate' || Promise.reject(new Error())),
+  )
+  if (await isMixed.catch(() => false)) return []
+  return (await Promise.all(answers)).filter((answer) => typeof answer === 'object')
 }
 
 /**
