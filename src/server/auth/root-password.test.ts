@@ -3,12 +3,13 @@ import { CHECK_EVERY_MS, watchRootPassword } from './root-password.js'
 import { HandClock } from '#support/env.js'
 import { matches } from '#support/match.js'
 import { authpb } from '../../proto/index.js'
+import { StartFailed } from '../start-failed.js'
 
 const rootWith = (password: string): authpb.User =>
   Object.assign(new authpb.User(), { password: Buffer.from(password) })
 
 /** A member whose "hash" is the password itself. An undefined `file` cannot be read. */
-const start = async (file: string | undefined, stored: string) => {
+const start = async (file: string | undefined, stored: string, refusal?: StartFailed) => {
   const world = { file, root: rootWith(stored), enabled: true, hashes: 0, errors: [] as string[], wait: '' }
   const warnings: string[] = []
   const clock = new HandClock()
@@ -21,7 +22,8 @@ const start = async (file: string | undefined, stored: string) => {
       user: () => world.root,
     },
     hasher: { matches: async (password, hash) => (world.hashes++, password === Buffer.from(hash!).toString()) },
-    read: async () => (world.file === undefined ? Promise.reject(new Error('no such file')) : { password: world.file }),
+    read: async () =>
+      world.file === undefined ? Promise.reject(new Error('no such file')) : { password: world.file, refusal },
     clock,
     eventHistory: { did: () => undefined, waits: (_task, why = '') => void (world.wait = why) },
     logger: {
@@ -51,6 +53,11 @@ t.test('reports a wrong file at once, and until it is corrected', async (t) => {
   world.file = 'old'
   t.equal(await next(), 0)
   matches(t, world, { wait: /^$/, errors: { length: 1 }, hashes: 2 })
+})
+
+t.test('names the cause when the file cannot be decoded', async (t) => {
+  const { world } = await start('', 'old', new StartFailed('refused', { error: new Error('/pw has zero bytes') }))
+  t.match(world.wait, /does not match the password of root: \/pw has zero bytes$/)
 })
 
 t.test('notices a password that is changed in the cluster, while authentication is on', async (t) => {

@@ -1,6 +1,7 @@
 // Reports when --quorate-root-password-file does not match the password of root. The file sets the password only in a
 // cluster without users. So with old volumes, after a restore or after `user passwd`, logins with the file may fail.
 
+import { errorText } from '../../base/index.js'
 import { type AuthStore, type PasswordHasher, ROOT } from '../../core/auth/index.js'
 import type { Clock, EventHistory, Logger, Metrics } from '../../env/index.js'
 import type { PasswordFile } from './password-file.js'
@@ -16,7 +17,7 @@ const SPACES = 'the password in --quorate-root-password-file starts or ends with
 export interface RootPasswordParts {
   readonly authStore: Pick<AuthStore, 'enabled' | 'user'>
   readonly hasher: Pick<PasswordHasher, 'matches'>
-  readonly read: () => Promise<Pick<PasswordFile, 'password'>>
+  readonly read: () => Promise<Pick<PasswordFile, 'password'> & Partial<PasswordFile>>
   readonly clock: Pick<Clock, 'every'>
   readonly eventHistory: EventHistory
   readonly logger: Pick<Logger, 'error' | 'warn' | 'info'>
@@ -32,6 +33,7 @@ export function watchRootPassword(parts: RootPasswordParts): () => void {
   const { authStore, hasher, eventHistory, logger } = parts
   let compared: { readonly password: string; readonly hash: Uint8Array | undefined } | undefined
   let differs = false
+  let remedy = REMEDY
   let wasEnabled = true
   let state: 'idle' | 'checking' | 'ended' = 'idle'
   const help = '1 if --quorate-root-password-file does not match the password of root.'
@@ -44,7 +46,9 @@ export function watchRootPassword(parts: RootPasswordParts): () => void {
       compared = undefined
       return false
     }
-    const { password } = await parts.read()
+    const { password, refusal } = await parts.read()
+    // A file that cannot be decoded may well have the right password.
+    remedy = refusal === undefined ? REMEDY : errorText(refusal.fields['error'])
     const hash = authStore.user(ROOT)?.password
     if (compared?.password === password && compared.hash === hash) return differs
     const matches = await hasher.matches(password, hash)
@@ -57,9 +61,9 @@ export function watchRootPassword(parts: RootPasswordParts): () => void {
     state = 'idle'
     if (found === differs) return
     differs = found
-    if (differs) logger.error(MISMATCH, { remedy: REMEDY })
+    if (differs) logger.error(MISMATCH, { remedy })
     else logger.info('the password of root and its file no longer conflict')
-    eventHistory.waits(TASK, differs ? `${MISMATCH}: ${REMEDY}` : undefined)
+    eventHistory.waits(TASK, differs ? `${MISMATCH}: ${remedy}` : undefined)
   }
   const check = (): void => {
     if (state !== 'idle') return
