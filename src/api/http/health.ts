@@ -185,7 +185,10 @@ const forClients = async (source: HealthSource, read: Promise<void>): Promise<vo
   if (refusal !== undefined) throw new Error(refusal)
 }
 
-/** Rejects with `message` after `timeoutMs`, whatever the member waits for: earlier reads, a leader, its disk. */
+/**
+ * Rejects with `message` after `timeoutMs`, whatever the member waits for: earlier reads, a leader, its disk.
+ * `AbortSignal.timeout` cannot be canceled, so it would keep a timer for each probe that has been answered.
+ */
 export const withTimeout = async <T>(work: Promise<T>, timeoutMs: number, message: string): Promise<T> => {
   let timer: NodeJS.Timeout | undefined
   const limit = new Promise<never>((_resolve, reject) => {

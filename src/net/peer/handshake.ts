@@ -175,6 +175,7 @@ export function refusalLog(code: PeerCode, options: PeerNetworkOptions, hello: q
           'local-member-cluster-id': hexId(options.clusterId),
           'remote-peer-server-name': from,
           'remote-peer-cluster-id': hexId(hello.clusterId),
+          event: 'data-at-risk',
         },
       ]
     case PeerCode.MEMBER_REMOVED:
