@@ -12,6 +12,8 @@ const USUAL: HistoryPlan = {
   newWrites: 3,
   remountsFirst: false,
   isEncrypted: false,
+  wasReplaced: false,
+  returnsEarly: false,
 }
 
 const AIMED: Record<string, Partial<HistoryPlan>> = {
@@ -22,6 +24,10 @@ const AIMED: Record<string, Partial<HistoryPlan>> = {
     old: 'earlier release',
     remountsFirst: true,
   },
+  'the old member was once replaced': { wasReplaced: true },
+  'so was one that still runs an earlier release': { wasReplaced: true, old: 'running' },
+  'a member without a name returns while the new cluster gets one': { old: 'earlier release', returnsEarly: true },
+  'so does one that makes no claim': { old: 'running', returnsEarly: true },
   'all start empty, and get their disks back one by one': { empty: 'all' },
   'so do those of a young cluster of an earlier release': { empty: 'all', old: 'earlier release', cutsLogs: false },
   'so do those of a cluster without a name': { empty: 'all', old: 'earlier release' },

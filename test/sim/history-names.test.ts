@@ -75,7 +75,23 @@ const hearsUnknownLeader: Script = async (stage) => {
   assert.doesNotMatch(away.log, /ignoring a member/)
 }
 
+/** Looks like three lost disks and one survivor, so the operator has to say that it is meant. */
+const beginsBesideForgotten: Script = async (stage) => {
+  const members = await stage.bootstrapOnce(3)
+  const flags = stage.flags('new')
+  await stage.serve(stage.newMachine(), stage.flags('join'))
+  await stage.voters(members[0]!)
+  for (const machine of members) machine.wipe()
+  for (const machine of members) machine.start()
+  const remedy = /on purpose, empty the data directory again, and give a new --initial-cluster-token/
+  await stage.until('the remedy', () => members.some(({ exits }) => remedy.test(exits.join())))
+  for (const machine of members) machine.wipe()
+  await Promise.all(members.map((machine) => stage.serve(machine, [...flags, '--initial-cluster-token=second'])))
+  await stage.put(members[0]!, 'k')
+}
+
 const results = {
+  'a new token begins a cluster beside a forgotten machine that runs': await play(beginsBesideForgotten),
   'no snapshot cuts the naming entry off before the name is stored': await play(outlastsPowerLoss, {
     flags: [...BASE_FLAGS, '--snapshot-count=2'],
   }),

@@ -332,6 +332,9 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
       this.#ack = ack
       this.#owner.onResponded(this, this.#route!, ack)
     }
+    // A member without a name accepts any history, so check its claim here too.
+    if (ack.clusterId === options.clusterId && options.history?.judge(ack.history, ack.memberId) === 'other')
+      return this.#onRefusal(PeerCode.ORIGIN_MISMATCH, codeText(PeerCode.ORIGIN_MISMATCH), 0, ack)
     if (ack.code !== PeerCode.ACCEPTED) {
       if (ack.code === PeerCode.MEMBER_REMOVED && !isOurs) this.#fail('bad response', PEER_LIMITS.refusedRedialMs)
       else this.#onRefusal(ack.code, ack.message, ack.retryAfterMs, ack)
@@ -341,9 +344,6 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
       this.#fail('response from another member', PEER_LIMITS.redialMs)
       return
     }
-    // A member without a name accepts any history, so check its claim here too.
-    if (options.history?.judge(ack.history, ack.memberId) === 'other')
-      return this.#onRefusal(PeerCode.ORIGIN_MISMATCH, codeText(PeerCode.ORIGIN_MISMATCH), 0, ack)
     if (ack.vouches) options.history?.adopt(ack.history)
     if (!this.#owner.isOlder(ack)) return this.#open(ack.creditBytes)
     this.refuseOlder()
@@ -390,7 +390,8 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
       })
     } else if (code === PeerCode.ORIGIN_MISMATCH && ack !== undefined) {
       delayMs = PEER_LIMITS.refusedRedialMs
-      this.#hooks.onOtherOrigin(ack.memberId, ack)
+      // Report the member that was dialled: in its own cluster, the one at its URL may have got a new ID.
+      this.#hooks.onOtherOrigin(this.#owner.id, ack)
     } else if (code !== PeerCode.CLOSING) {
       if (retryAfterMs > 0) delayMs = Math.min(retryAfterMs, PEER_LIMITS.silenceMs)
       this.#complain('request sent was ignored by remote peer', { 'remote-peer-id': remote, error: codeText(code) })

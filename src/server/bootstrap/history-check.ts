@@ -2,16 +2,18 @@
 // an older one (docs/internals/membership.md#origins).
 //
 // Two members with names compare them. A member without one has data of etcd or an earlier release, so only a peer
-// whose history is dated can be a newer cluster in its place. That peer therefore decides:
+// whose history is dated can be a newer cluster in its place. That peer therefore decides, once it has served:
 //
 //   the other member   counts as one of this history if
 //   has a name         the names are equal
 //   has not served     always
 //   has served         this log reaches its commit index, and shows that it has served here. It then takes the name
-//   makes no claim     see `#hears`: it runs etcd or 0.11.0
+//   makes no claim     this member or a third one knows that it has served here. It runs etcd or 0.11.0
 //
-// That test fails once a new cluster has outgrown the old one. So a cluster in which no member has a dated name calls
-// itself `EARLIER_HISTORY`, as soon as all its members run a release that can say so.
+// The third test fails once a new cluster has outgrown the old one. So a cluster in which no member has a dated name
+// calls itself `EARLIER_HISTORY`, as soon as all its members run a release that can say so.
+//
+// The handshake refuses what it can. `#hears` drops the messages of members that it could not judge.
 //
 // A refusal is cheap, since the next dial is judged anew. Ending the member is not, so that needs a linearizable read:
 // a member that merely lags has seen less than its cluster too.
@@ -36,24 +38,31 @@ import type { Member } from '../../member/index.js'
 import type { HistoryJudge, HistoryVerdict, PeerOrigin } from '../../net/index.js'
 import type { MemberRecord, raftpb } from '../../proto/index.js'
 
+/** Number of remembered senders beyond which those outside the member list are forgotten. */
+const SENDERS_MAX = 256
+
 export interface HistoryCheckParts {
   /** Returns the member, which is built after its network. */
-  member(): Pick<Member, 'id' | 'cluster' | 'state' | 'hasCaughtUp'>
+  member(): Pick<Member, 'id' | 'leader' | 'cluster' | 'state' | 'hasCaughtUp'>
   readonly origin: Origin
   readonly logger: Logger
-  /** Requests the member list of another member; undefined if that fails. */
+  /** Requests the member list at the URLs of a listed member; undefined if that fails. */
   membersAt(id: MemberId): Promise<readonly MemberRecord[] | undefined>
   /** Called, maybe repeatedly, when this cluster has taken the place of an older one. Resolves when the member ends. */
   onDisplaced(): Promise<void>
 }
 
+/** Tells whether a handshake can judge the claim at any time: it is a name, or its member has nothing to mix in. */
+const isPlain = (claim: string | undefined): boolean =>
+  parseHistoryName(claim) !== undefined || parseUnnamedIndex(claim) === 0
+
 export class HistoryCheck implements HistoryJudge {
   readonly #parts: HistoryCheckParts
+  /** The claim in each member's last accepted handshake. */
+  readonly #claims = new Map<MemberId, string>()
   /** Members that count as members of this history, so that their Raft messages need no further check. */
   readonly #cleared = new Set<MemberId>()
-  /** Members that have shown that they have served, and have no dated name. */
-  readonly #undated = new Set<MemberId>()
-  /** The last member of another history that was met: each listed one, and under NO_MEMBER one stranger. */
+  /** The check of the last doubtful member that was met: each listed one, and under NO_MEMBER one stranger. */
   readonly #met = new Map<MemberId, () => Promise<void>>()
   /** Keys of `#met` whose check is under way. */
   readonly #checking = new Set<MemberId>()
@@ -91,16 +100,12 @@ export class HistoryCheck implements HistoryJudge {
   }
 
   onAccepted(from: MemberId, claim: string): void {
-    if (claim === '' || !this.#isListed(from)) return
-    this.#cleared.add(from)
-    if (claim.startsWith('0-') || parseUnnamedIndex(claim)) this.#undated.add(from)
+    if (this.#claims.size > SENDERS_MAX) for (const id of this.#claims.keys()) if (!this.#isListed(id)) this.#forget(id)
+    if (isPlain(claim)) this.#cleared.add(from)
+    // The member has restarted with other data, or as another program.
+    else if (isPlain(this.#claims.get(from))) this.#cleared.delete(from)
+    this.#claims.set(from, claim)
     this.#nameIfEarlier()
-  }
-
-  #nameIfEarlier(): void {
-    if (!parseUnnamedIndex(this.claim)) return
-    const { id: self, state } = this.#parts.member()
-    if (state.membership.members().every(({ id }) => id === self || this.#undated.has(id))) this.adopt(EARLIER_HISTORY)
   }
 
   adopt(claim: string): void {
@@ -108,8 +113,9 @@ export class HistoryCheck implements HistoryJudge {
     if (name !== undefined) this.#parts.member().cluster.history.adopt(name)
   }
 
-  /** Called when a link with `id` was refused. */
+  /** Called when a link was refused with `id`, or with the member that answers at its URL. */
   onOtherOrigin(id: MemberId, { origin, history }: PeerOrigin): void {
+    // That member's list must confirm nobody in `#examine`. A working member with the same ID is cleared again at once.
     this.#cleared.delete(id)
     const isOtherState = originsDiffer(this.#parts.origin, origin)
     if (!isOtherState && !isDated(this.name)) return
@@ -122,9 +128,8 @@ export class HistoryCheck implements HistoryJudge {
     await Promise.all([...this.#met.values()].map((check) => check()))
   }
 
-  /** Wraps `receiver`, so that it gets no messages from a member of an older history that makes no claim. */
+  /** Wraps `receiver`, so that it gets no messages from a member of an older history that no handshake has refused. */
   guard(receiver: PeerReceiver<raftpb.Message>): PeerReceiver<raftpb.Message> {
-    if (this.#parts.origin !== 'empty') return receiver
     const isHeard = ({ from }: raftpb.Message): boolean => this.#cleared.has(from) || this.#hears(from)
     return {
       ...receiver,
@@ -134,34 +139,68 @@ export class HistoryCheck implements HistoryJudge {
     }
   }
 
-  /** Decides on the messages of a member that has made no claim. They are dropped while it is in doubt. */
+  #nameIfEarlier(): void {
+    if (!parseUnnamedIndex(this.claim)) return
+    const { id: self, state } = this.#parts.member()
+    const isUndated = (claim = ''): boolean => claim.startsWith('0-') || Boolean(parseUnnamedIndex(claim))
+    if (state.membership.members().every(({ id }) => id === self || isUndated(this.#claims.get(id))))
+      this.adopt(EARLIER_HISTORY)
+  }
+
+  /** Decides on the messages of a member that has served without a name, or makes no claim. */
   #hears(id: MemberId): boolean {
-    const isListed = this.#isListed(id)
-    const canDoubt = !isListed || (isDated(this.name) && this.#hasServed(this.#parts.member().id))
-    if (!canDoubt || !this.#isMissing(id)) {
-      if (isListed) this.#cleared.add(id)
-      return true
+    const { id: self, leader } = this.#parts.member()
+    const claim = this.#claims.get(id) ?? ''
+    if (isPlain(claim)) return this.#clear(id)
+    if (!this.#hasServed(self)) {
+      // This member cannot judge yet. If its leader may be beginning a new history, the other waits for that moment.
+      const mayBegin = this.name === undefined || isDated(this.name)
+      return !(mayBegin && (leader === self || isPlain(this.#claims.get(leader)))) && this.#clear(id)
     }
-    this.#meet(id, () => (isListed ? this.#examine(id) : this.#endIfDisplacing(id, () => true)))
+    const isAlone = this.#parts.origin === 'empty' && !this.#isListed(id) && this.#isMissing(id)
+    if (!isAlone && (!isDated(this.name) || (claim === '' ? this.#hasServed(id) : this.judge(claim, id) !== 'other')))
+      return this.#clear(id)
+    const isOther = (): boolean => isAlone || this.judge(claim, id) === 'other'
+    this.#meet(id, () => (isAlone || claim !== '' ? this.#endIfDisplacing(id, isOther) : this.#examine(id)))
     return false
   }
 
+  /** Returns true. A stranger is judged again at its next message, so that strangers take no memory. */
+  #clear(id: MemberId): true {
+    if (this.#isListed(id)) this.#cleared.add(id)
+    return true
+  }
+
+  #forget(id: MemberId): void {
+    this.#claims.delete(id)
+    this.#cleared.delete(id)
+  }
+
   /**
-   * Examines a listed voter that has not served, as far as this member knows. If it says that it has, a third member
-   * must confirm that. This one cannot just wait to catch up, since that voter may be the leader.
+   * Examines a member without a claim that has not served, as far as this one knows. If it has, a third member must
+   * confirm that. This one cannot just wait to catch up, since that member may be the leader.
    */
   async #examine(id: MemberId): Promise<void> {
     const hasServedAt = async (at: MemberId): Promise<boolean | undefined> =>
       (await this.#parts.membersAt(at))?.some((each) => each.id === id && each.clientUrls.length > 0)
-    const hasServed = await hasServedAt(id)
-    if (hasServed === false || (await Promise.all([...this.#cleared].map(hasServedAt))).includes(true))
+    const listed = this.#parts
+      .member()
+      .state.membership.members()
+      .map((member) => member.id)
+    // A member that was replaced in its own cluster has an ID that this one does not know, but its old URL.
+    const places = this.#isListed(id) ? [id] : listed.filter((each) => this.#isMissing(each))
+    const answers = await Promise.all(places.map(hasServedAt))
+    const confirms = (): Promise<unknown[]> =>
+      Promise.all(listed.filter((each) => this.#cleared.has(each)).map(hasServedAt))
+    if ((places[0] === id && answers[0] === false) || (await confirms()).includes(true))
       return void this.#cleared.add(id)
-    if (hasServed === undefined) return
+    const place = places[answers.indexOf(true)]
+    if (place === undefined) return
     this.#parts.logger.warn('ignoring a member that has served, but not in this cluster as far as its members know', {
       'remote-peer-id': hexId(id),
       remedy: `start the other members. If that does not help, ${ORIGIN_REMEDY}`,
     })
-    await this.#endIfDisplacing(id, () => true)
+    await this.#endIfDisplacing(place, () => !this.#hasServed(id))
   }
 
   #meet(id: MemberId, check: () => Promise<void>): void {
@@ -173,20 +212,23 @@ export class HistoryCheck implements HistoryJudge {
   }
 
   async #endIfDisplacing(id: MemberId, isOther: () => boolean): Promise<void> {
-    const [member, { origin }] = [this.#parts.member(), this.#parts]
-    if (origin !== 'empty' || !this.#isMissing(id) || !(await member.hasCaughtUp(Infinity))) return
-    if (this.#isMissing(id) && isOther()) await this.#parts.onDisplaced()
+    const [member, wasListed] = [this.#parts.member(), this.#isListed(id)]
+    if (this.#parts.origin !== 'empty' || !this.#isMissing(id) || !(await member.hasCaughtUp(Infinity))) return
+    // A stranger that is listed after the read is a new member of this cluster.
+    if (this.#isListed(id) === wasListed && this.#isMissing(id) && isOther()) await this.#parts.onDisplaced()
   }
 
   /**
-   * Tells whether this cluster began without `id`: that voter has never served in it, or the cluster has always had one
+   * Tells whether this cluster began without `id`: that initial voter has never served in it, or the cluster has always had one
    * member. Any other member of another history may be a forgotten machine of a cluster that was recreated on purpose.
    */
   #isMissing(id: MemberId): boolean {
     const { id: self, state } = this.#parts.member()
     const { membership } = state
     if (id === self || this.#hasServed(id)) return false
-    if (this.#isListed(id)) return !membership.get(id)!.isLearner
+    const listed = membership.get(id)
+    // Only initial members have a name before they serve. A later one may be added at the URL of a forgotten machine.
+    if (listed !== undefined) return !listed.isLearner && listed.name !== ''
     return membership.members().length === 1 && this.#isListed(self) && membership.removedIds().length === 0
   }
 

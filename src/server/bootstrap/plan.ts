@@ -297,7 +297,8 @@ function runningCluster(settings: RuleSettings, { log }: DirectorySurvey, result
 
 const DISK_LOST =
   'the disk of this member was lost, and it cannot be rebuilt from the others now; start it again when they have a quorum, ' +
-  'or, if most voters have lost their data, force a new cluster from a member that has it (docs/operating/lost-majority.md)'
+  'or, if most voters have lost their data, force a new cluster from a member that has it (docs/operating/lost-majority.md). ' +
+  'To begin a new cluster on purpose, empty the data directory again, and give a new --initial-cluster-token'
 
 const NO_LEARNER_SLOT =
   'this member has lost data and must join again as a learner, but the cluster already has --max-learners learners; ' +

@@ -22,6 +22,8 @@ import { REFUSED_HISTORY } from './world.js'
 
 export const STAYS_DOWN = /different origins: this cluster began empty in the place of another.*delete (\S+)/
 
+const EXPECTED_EXIT = /different origins|its disk was lost/
+
 export interface HistoryPlan {
   /**
    * Members that start without their disks. `first` is one that lists only itself. `recreated`: all, on purpose, and an
@@ -40,6 +42,10 @@ export interface HistoryPlan {
   /** Whether an empty member gets its disk back before the others return, which leaves the new cluster no quorum. */
   readonly remountsFirst: boolean
   readonly isEncrypted: boolean
+  /** Whether the old cluster has replaced its last member, which so has another ID than its flags give. */
+  readonly wasReplaced: boolean
+  /** Whether the old members start while the new cluster gets its name, instead of when it serves. */
+  readonly returnsEarly: boolean
 }
 
 const OLD_WRITES = 30
@@ -57,6 +63,8 @@ function drawPlan(random: SeededRandom): HistoryPlan {
     newWrites: random.pick([0, 3, 2 * OLD_WRITES]),
     remountsFirst: empty === 'majority' && old !== 'running' && random.chance(30),
     isEncrypted: random.chance(20),
+    wasReplaced: empty === 'majority' && random.chance(30),
+    returnsEarly: empty === 'majority' && random.chance(30),
   }
 }
 
@@ -121,13 +129,21 @@ class Histories {
       this.#unmounted.set(machine, machine.disks)
       machine.wipe()
     }
-    await Promise.all(emptied.map((machine) => stage.serve(machine)))
-    for (let i = 0; i < newWrites; i++) await stage.put(all[0]!, `new/${i}`)
     if (old === 'running') this.#restores.push(silenceOldMembers())
-    if (remountsFirst || empty === 'all') await this.#remount(emptied.at(-1)!)
-    for (const machine of all.filter((each) => !emptied.includes(each))) machine.startOnce()
+    if (this.#plan.returnsEarly) await this.#returnEarly(emptied)
+    else {
+      await Promise.all(emptied.map((machine) => stage.serve(machine)))
+      for (let i = 0; i < newWrites; i++) await stage.put(all[0]!, `new/${i}`)
+      if (remountsFirst || empty === 'all') await this.#remount(emptied.at(-1)!)
+      for (const machine of all.filter((each) => !emptied.includes(each))) machine.startOnce()
+    }
     await this.#observe()
-    if (empty !== 'all' && !remountsFirst) await this.#checkDown()
+    if (empty !== 'all' && !remountsFirst && !this.#plan.returnsEarly) await this.#checkDown()
+    for (const { name, exits } of emptied)
+      assert(
+        exits.every((cause) => EXPECTED_EXIT.test(cause)),
+        `mix: ${name} exits with ${exits.join()}`,
+      )
     for (const machine of [...this.#unmounted.keys()]) await this.#remount(machine)
     await this.#checkWhole('old/', OLD_WRITES)
   }
@@ -144,9 +160,10 @@ class Histories {
     if (old === 'earlier release' && cutsLogs && (empty === 'all' || empty === 'recreated'))
       for (let i = 0; i < newWrites + 30 * count; i++) await stage.put(all[0]!, 'old/0')
     await stage.checkHashes()
-    if (empty === 'recreated' && stage.world.random.chance(50)) {
-      all[0]!.wipe()
-      await stage.serve(all[0]!, stage.flags('join'))
+    if (this.#plan.wasReplaced || (empty === 'recreated' && stage.world.random.chance(50))) {
+      const replaced = all.at(empty === 'recreated' ? 0 : -1)!
+      replaced.wipe()
+      await stage.serve(replaced, stage.flags('join'))
       await stage.voters(all[1]!)
     }
     await Promise.all(all.map((machine) => machine.stop()))
@@ -164,6 +181,23 @@ class Histories {
     await this.#stage.retry(this.#all[0]!, CLUSTER.memberAdd, request)
     this.#all.push(machine)
     await this.#stage.serve(machine, this.#stage.flags('existing'))
+  }
+
+  /** Lets the old members reach the new ones just after those have stored their first leader's entry. */
+  async #returnEarly(emptied: readonly Machine[]): Promise<void> {
+    const stage = this.#stage
+    const { timeline, random } = stage.world
+    const others = this.#all.filter((each) => !emptied.includes(each))
+    const before = emptied.map(({ member }) => member)
+    for (const machine of emptied) {
+      machine.disks.syncMs = 200
+      machine.startOnce()
+    }
+    const hasEntry = ({ member }: Machine): boolean =>
+      !before.includes(member) && !member!.cluster.blankLogTracker.isBlank
+    await stage.until('a first leader', () => emptied.every(hasEntry), 1)
+    await timeline.sleep(random.below(50))
+    for (const machine of others) machine.startOnce()
   }
 
   async #remount(machine: Machine): Promise<void> {
@@ -231,7 +265,11 @@ class Histories {
       all[1]!.log.split('\n').some((line) => REFUSED_HISTORY.test(line)),
       'the forgotten machine has reached nobody',
     )
+    const added = messageOf(etcdserverpb.MemberAddRequest, { peerUrls: [forgotten.peerUrl] })
+    const { id } = (await stage.retry(all[0]!, CLUSTER.memberAdd, added)).member!
+    await stage.world.timeline.sleep(5000)
     for (const { name, exits } of all) assert.deepEqual(exits, [], `false refusal: ${name} exits`)
+    await stage.retry(all[0]!, CLUSTER.memberRemove, messageOf(etcdserverpb.MemberRemoveRequest, { id }))
     await forgotten.stop()
     stage.world.machines.pop()
     await this.#checkWhole('new/', this.#plan.newWrites + 1)
