@@ -149,9 +149,12 @@ class Survey {
     )
     const graph = new ConnectivityGraph(connectivity)
     const known = states.map((state, i) => ({ ...state, ...graph.verdictOf(connectivity[i]!) }))
-    const state = clusterOf(await this.#withUnlisted(known, members, given), probes, graph)
+    const state = clusterOf(await this.#withUnlisted(known, members, given), probes, given, graph)
     const problem = sharedIdIn(given)
-    return { state: problem === undefined ? state : { ...state, healthy: false, problem }, connectivity }
+    return {
+      state: problem === undefined ? state : { ...state, healthy: false, isHealthUnknown: false, problem },
+      connectivity,
+    }
   }
 
   reasonsNotToMix(state: ClusterState): Promise<string[]> {
@@ -479,6 +482,7 @@ const ALARM = /^memberID:(\d+) alarm:(\w+)/
 const clusterOf = (
   members: readonly MemberState[],
   probes: readonly Probe[],
+  given: readonly Probe[],
   graph: ConnectivityGraph,
 ): ClusterState => {
   const headers = probes.flatMap(({ status }) => status?.header ?? [])
@@ -506,7 +510,7 @@ const clusterOf = (
   )
   const trouble =
     unhealthy.length > 0
-      ? `${unhealthy.length} of ${members.length} members ${unhealthy.length === 1 ? 'is' : 'are'} not healthy${expiryNote(members, probes)}`
+      ? `${unhealthy.length} of ${members.length} members ${unhealthy.length === 1 ? 'is' : 'are'} not healthy${expiryNote(members, [...probes, ...given])}`
       : alarms.length > 0
         ? `alarm ${alarms.map(({ alarm }) => alarm).join(', ')}`
         : leaders.size > 1
