@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.js'
 import { HistoryCheck } from '#src/server/bootstrap/history-check.js'
-import { MAINTENANCE } from './server/client.js'
+import { CLUSTER, MAINTENANCE } from './server/client.js'
 import { WAL_DIR } from './server/disks.js'
 import type { Machine } from './server/machine.js'
 import { patch } from './server/patch.js'
@@ -13,6 +13,17 @@ import { BASE_FLAGS } from './server/scenario.js'
 import { type Script, play } from './server/stage.js'
 
 const nameOf = ({ member }: Machine) => member?.cluster.history.name
+
+/** Makes all members take `ids` for members that run etcd. Returns the function that undoes it. */
+const withoutClaim = (...ids: bigint[]): (() => void) =>
+  patch(
+    HistoryCheck.prototype,
+    'onAccepted',
+    (original) =>
+      function (this: HistoryCheck, from, claim) {
+        original.call(this, from, ids.includes(from) ? '' : claim)
+      },
+  )
 
 const outlastsPowerLoss: Script = async (stage) => {
   const { timeline } = stage.world
@@ -61,18 +72,30 @@ const hearsUnknownLeader: Script = async (stage) => {
   const transfer = messageOf(etcdserverpb.MoveLeaderRequest, { targetId })
   await stage.retry(stage.world.leader!, MAINTENANCE.moveLeader, transfer)
   await stage.put(late, 'k')
-  const restore = patch(
-    HistoryCheck.prototype,
-    'onAccepted',
-    (original) =>
-      function (this: HistoryCheck, from, claim) {
-        original.call(this, from, from === targetId ? '' : claim)
-      },
-  )
+  const restore = withoutClaim(targetId)
   await stage.serve(away).finally(restore)
   assert.equal(await stage.count(away, 'k'), 1)
   assert.equal(stage.world.leader, late)
   assert.doesNotMatch(away.log, /ignoring a member/)
+}
+
+/** Leadership moves to a member that makes no claim, before a learner has published its attributes. */
+const learnerFollows: Script = async (stage) => {
+  const members = await stage.bootstrapOnce(3)
+  const leader = stage.world.leader!
+  const others = members.filter((each) => each !== leader).map(({ process }) => process!.server.memberId!)
+  const learner = stage.newMachine()
+  const added = messageOf(etcdserverpb.MemberAddRequest, { peerUrls: [learner.peerUrl], isLearner: true })
+  await stage.retry(leader, CLUSTER.memberAdd, added)
+  const restore = withoutClaim(...others)
+  try {
+    learner.startOnce(stage.flags('existing'))
+    await stage.until('a leader', () => learner.member?.leader === leader.process!.server.memberId, 1)
+    leader.kill()
+    await stage.serving(learner)
+  } finally {
+    restore()
+  }
 }
 
 /** Looks like three lost disks and one survivor, so the operator has to say that it is meant. */
@@ -91,6 +114,7 @@ const beginsBesideForgotten: Script = async (stage) => {
 }
 
 const results = {
+  'a learner that has yet to serve follows a new leader without a claim': await play(learnerFollows),
   'a new token begins a cluster beside a forgotten machine that runs': await play(beginsBesideForgotten),
   'no snapshot cuts the naming entry off before the name is stored': await play(outlastsPowerLoss, {
     flags: [...BASE_FLAGS, '--snapshot-count=2'],

@@ -154,7 +154,8 @@ export class HistoryCheck implements HistoryJudge {
     if (isPlain(claim)) return this.#clear(id)
     if (!this.#hasServed(self)) {
       // This member cannot judge yet. If its leader may be beginning a new history, the other waits for that moment.
-      const mayBegin = this.name === undefined || isDated(this.name)
+      // A member that has joined does not wait: as a learner it would never forget a leader that has gone.
+      const mayBegin = this.#isInitial(self) && (this.name === undefined || isDated(this.name))
       return !(mayBegin && (leader === self || isPlain(this.#claims.get(leader)))) && this.#clear(id)
     }
     const isAlone = this.#parts.origin === 'empty' && !this.#isListed(id) && this.#isMissing(id)
@@ -226,10 +227,15 @@ export class HistoryCheck implements HistoryJudge {
     const { id: self, state } = this.#parts.member()
     const { membership } = state
     if (id === self || this.#hasServed(id)) return false
-    const listed = membership.get(id)
-    // Only initial members have a name before they serve. A later one may be added at the URL of a forgotten machine.
-    if (listed !== undefined) return !listed.isLearner && listed.name !== ''
+    // A later member may have been added at the URL of a forgotten machine.
+    if (this.#isListed(id)) return this.#isInitial(id)
     return membership.members().length === 1 && this.#isListed(self) && membership.removedIds().length === 0
+  }
+
+  /** Tells whether a member that has not served is an initial voter: no other one has a name by then. */
+  #isInitial(id: MemberId): boolean {
+    const listed = this.#parts.member().state.membership.get(id)
+    return listed !== undefined && !listed.isLearner && listed.name !== ''
   }
 
   #isListed(id: MemberId): boolean {
