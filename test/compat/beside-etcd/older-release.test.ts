@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto'
 import { readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { matches } from '#support/match.js'
+import { matches, rejects } from '#support/match.js'
 import { keyFileText, testKey } from '#support/storage/encryption.js'
 import { Traffic } from '../../integration/upgrade/traffic.js'
 import { type ClusterMember, SLOW_ELECTIONS } from '../../support/cluster.js'
@@ -99,7 +99,7 @@ t.test('an import beside it leaves the files to etcd, and works once etcd is upg
   const [files, keys] = [filesOf(three), join(workbench.directory(), 'keys')]
   writeFileSync(keys, keyFileText(testKey('a')), { mode: 0o600 })
   for (const extra of [[], [`--quorate-encryption-keys=${keys}`]]) {
-    await t.rejects(three.start({ kind: 'quorate', extra }), REFUSAL)
+    await rejects(t, three.start({ kind: 'quorate', extra }), { message: REFUSAL })
     t.same(filesOf(three), files)
   }
   await three.start({ kind: 'reference', extra: [] })
@@ -123,7 +123,7 @@ t.test('a join is refused only with authentication', { skip }, async (t) => {
   const { cluster, client } = await startOlder(t, 2)
   const learner = await cluster.add(cluster.members[0]!, [...cluster.members], true)
   await client.call('Auth/AuthEnable')
-  await t.rejects(learner.start({ kind: 'quorate' }), REFUSAL)
+  await rejects(t, learner.start({ kind: 'quorate' }), { message: REFUSAL })
   const { token } = await client.call<{ token: string }>('Auth/Authenticate', ROOT)
   await client.call('Auth/AuthDisable', {}, { metadata: { token } })
   await learner.start()
