@@ -118,14 +118,9 @@ function problemOf(
     if (settings.hasKeys && writesEncryptedData(settings, step) && keyring === 'missing')
       return 'seals without a keyring'
     if (kind === 'set data aside' && record?.stage !== 'replaced') return 'drops the data of a member of the cluster'
-    const isFlagNew = settings.forceNewCluster && !survey.orders.includes(FLAG_ORDER)
-    if (
-      kind === 'begin replacement' &&
-      (!settings.selfHealing || (isFlagNew && log !== 'missing' && wal?.kind !== 'read'))
-    )
-      return 'heals against the flags'
-    if (kind === 'begin replacement' && isFlagNew && wal?.kind === 'read' && wal.stage === 'member')
-      return 'heals against the flags'
+    const hasHistory = log !== 'missing' && (wal?.kind !== 'read' || wal.stage === 'member')
+    const isForced = settings.forceNewCluster && hasHistory && !survey.orders.includes(FLAG_ORDER)
+    if (kind === 'begin replacement' && (!settings.selfHealing || isForced)) return 'heals against the flags'
     if (kind === 'set database aside' && database !== DATABASES.unused && database !== DATABASES.spare) {
       return 'drops a database that is needed'
     }
@@ -135,7 +130,6 @@ function problemOf(
     if (kind !== 'open') continue
     if (wal?.kind === 'corrupt' || wal?.tail !== undefined) return 'opens a log that was not judged'
     if (store.kind === 'found' && wal !== undefined && wal.end.index < store.index) return 'opens a short log'
-    const hasHistory = wal?.kind === 'read' && wal.stage === 'member'
     if (step.orders.length > 0 && !hasHistory) return 'leaves an order for a later start'
     if (step.orders.length > 0 && settings.canBeReplaced && !kinds.includes('check quorum')) return 'forces unasked'
     if (log !== 'present' && step.start === undefined) return 'opens without an identity'

@@ -82,6 +82,8 @@ for (const recovery of ['snapshot restore', '--force-new-cluster']) {
   t.test(`a running API server drops what ${recovery} has lost`, { skip: missingOpenssl }, async (t) => {
     const workbench = new Workbench(t)
     const lab = workbench.own(new CertificateLab())
+    lab.createCa('ca')
+    lab.certificate('ca', 'server', { names: 'IP:127.0.0.1' })
     const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, token: TOKEN })
     const first = cluster.members[0]!
     const urls = cluster.members.map(({ clientUrl }) => clientUrl)
