@@ -94,7 +94,7 @@ export class MemberDirectory {
     if (isInCluster !== 'peers' in settings) return 'other store'
     const [running, own] = [identityOf(found.ca, found.server), identityOf(certificates.ca, certificates.server.cert)]
     // No other file has the port, and `settings` cannot take it: workers of 0.11.0 would report it as another option.
-    const { ETCDCTL_ENDPOINTS: runningAt } = parseEnv(found.tools) as NodeJS.Dict<string>
+    const { ETCDCTL_ENDPOINTS: runningAt } = parseEnv(found.tools)
     if (running?.hosts !== own?.hosts || runningAt !== endpoint) return 'other member'
     if (hasSecret && !running!.cas.some((ca) => own!.cas.includes(ca))) return 'other member'
     const names = theirs === undefined ? [] : Object.keys({ ...theirs, ...settings })

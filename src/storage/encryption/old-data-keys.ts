@@ -62,7 +62,7 @@ export class OldDataKeys {
         logger.info('dropped old data keys', { count: unneeded.length, left: this.#keyring.fingerprints.length })
         this.#lastReport = undefined
       } else if (holder !== undefined) {
-        if (!this.#stores.includes(holder.path)) this.#holderPath = holder.path
+        if (!this.#stores().includes(holder.path)) this.#holderPath = holder.path
         this.#report(holder.reason, holder.path)
       }
     } catch (error) {
@@ -76,7 +76,7 @@ export class OldDataKeys {
     this.#isClosed = true
   }
 
-  get #stores(): string[] {
+  #stores(): string[] {
     return STORE_DIRECTORIES.map((name) => `${this.#directories.memberDir}/${name}`)
   }
 
@@ -89,7 +89,7 @@ export class OldDataKeys {
     const { fs } = this.#parts
     const { memberDir, walDir } = this.#directories
     const search: Search = { unneeded: this.#keyring.fingerprints.slice(1).reverse() }
-    const stores = this.#stores
+    const stores = this.#stores()
     for (const path of stores) {
       if (!(await fs.exists(path))) continue
       const oldest = this.#keyring.stores.get(path)
