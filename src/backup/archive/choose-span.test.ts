@@ -1,6 +1,7 @@
 import t from 'tap'
 import { TestingArchive, timeOf } from '#support/backup/archive/archive.js'
 import { History, watchResponse } from '#support/backup/archive/history.js'
+import { matches } from '#support/match.js'
 import { storedState, withBumpedRevision } from '../snapshot/index.js'
 import { concatBytes, REVISION_BUMP } from '../../base/index.js'
 import { EtcdDatabase, memorySource, openSnapshot, planSnapshotFile } from '../../storage/index.js'
@@ -96,7 +97,7 @@ t.test('the newest span is refused only if it began anew after one with keys', a
     ['restored from elsewhere', [OLD, { keys: 'p', from: [2, 100], bump: REVISION_BUMP, cluster: 'd' }], /^b$/],
     ['restored after a new cluster', [OLD, { keys: 'p', from: [2, 100] }, { keys: 'xy', from: [3, 200] }], /^c$/],
   ]
-  for (const [what, spans, expected] of cases) t.match(await choice(spans), expected, what)
+  for (const [what, spans, expected] of cases) matches(t, await choice(spans), expected, what)
   const spans = cases[0]![1]
   t.same([await choice(spans, NEWEST, 'a'), await choice(spans, NEWEST, 'b')], ['a', 'b'])
   t.same([await choice(spans, toSecond(15)), await choice(spans, toSecond(100))], ['a', 'b'])
@@ -114,16 +115,16 @@ t.test('overlapping spans are refused only if their histories differ', async (t)
     ['an unused cluster', { keys: '', from: [1, 0], seconds: [10, 20] }, TWO],
     ['a restored copy', { keys: 'x', from: [2, 7], seconds: [17], bump: REVISION_BUMP }, TWO],
   ]
-  for (const [what, other, expected] of cases) t.match(await choice([OLD, other]), expected, what)
+  for (const [what, other, expected] of cases) matches(t, await choice([OLD, other]), expected, what)
   const spans: Span[] = [OLD, { keys: 'xyp', from: [4, 12], seconds: [20] }]
-  t.match(await choice(spans, toSecond(14)), TWO)
+  matches(t, await choice(spans, toSecond(14)), TWO)
   t.same([await choice(spans, toSecond(11)), await choice(spans, NEWEST, 'a')], ['a', 'a'])
 })
 
 t.test('a revision is refused only if two spans differ in it', async (t) => {
   const spans: Span[] = [OLD, { keys: 'xyp', from: [2, 100], seconds: [101, 102] }]
   t.same([await choice(spans, toRevision(2)), await choice(spans, toRevision(3))], ['b', 'b'])
-  t.match(await choice(spans, toRevision(4)), TWO)
+  matches(t, await choice(spans, toRevision(4)), TWO)
   t.equal(await choice(spans, toRevision(4), 'a'), 'a')
 })
 
@@ -139,11 +140,11 @@ t.test('a time is refused if no archiver followed the cluster then', async (t) =
 t.test('a corrupt end is refused only if the target may lie in it', async (t) => {
   const broken = { ...OLD, change: corrupt }
   const refusal = /is corrupt from byte .* --span=a --to-revision=3,/
-  for (const target of [NEWEST, toSecond(11)]) t.match(await choice([broken], target), refusal)
+  for (const target of [NEWEST, toSecond(11)]) matches(t, await choice([broken], target), refusal)
   for (const target of [toRevision(3), toSecond(10)]) t.equal(await choice([broken], target), 'a')
   t.equal(await choice([{ ...OLD, change: (log) => log.subarray(0, -4) }]), 'a', 'a killed archiver')
   const later: Span = { keys: 'xyzp', from: [4, 100], seconds: [101] }
   t.equal(await choice([broken, later]), 'b')
-  t.match(await choice([broken, later], NEWEST, 'a'), refusal)
+  matches(t, await choice([broken, later], NEWEST, 'a'), refusal)
   t.equal(await choice([OLD, { ...later, change: corrupt }], NEWEST, 'a'), 'a')
 })
