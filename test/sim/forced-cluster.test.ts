@@ -146,7 +146,7 @@ await playAll({
     forced.startOnce()
     await stage.world.timeline.sleep(10_000)
     assert.deepEqual([forced.isServing, sizeAt(forced)], [false, 3])
-    assert.match(forced.log, /order to force a new cluster is done.*--quorate-force-once/)
+    assert.match(forced.log, /order to force a new cluster was carried out or ignored before.*--quorate-force-once/)
     await forced.stop()
     forced.startOnce(stage.flags('join'))
     await stage.world.timeline.sleep(10_000)
@@ -207,6 +207,27 @@ await playAll({
     await stage.serve(copy, [...stage.flags('new', [copy]), FORCE])
     assert.equal(sizeAt(copy), 1)
     await stage.voters(all[0], all)
+  },
+
+  async 'a copy that could be the member is refused, and never joins its cluster'(stage) {
+    const all = (await stage.bootstrapOnce(3)) as Three
+    await all[0].stop()
+    const copy = stage.newMachine()
+    copy.disks = await all[0].disks.copy()
+    copy.startOnce([...stage.flags('auto', [copy]), FORCE])
+    assert.match(await stage.exit(copy), /may be member m1 or a copy.*--initial-cluster with only itself/)
+    await stage.serve(copy, [...stage.flags('new', [copy]), FORCE])
+    assert.equal(sizeAt(copy), 1)
+  },
+
+  async 'a copy whose original runs is forced, whatever its other flags'(stage) {
+    const all = (await stage.bootstrapOnce(3)) as Three
+    const copy = stage.newMachine()
+    await all[0].stop()
+    copy.disks = await all[0].disks.copy()
+    await stage.serve(all[0])
+    await stage.serve(copy, [...stage.flags('auto', [copy]), FORCE])
+    assert.equal(sizeAt(copy), 1)
   },
 
   async 'a flag that an empty directory has ignored does not act later'(stage) {

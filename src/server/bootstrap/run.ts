@@ -197,7 +197,9 @@ async function open(
     for (const name of orders) await dataDir.change({ kind: 'record order', name }, survey)
   }
   if (orders.length === 0 && (config.forceNewCluster || config.flags['quorate-force-once'] !== ''))
-    env.logger.info('the order to force a new cluster is done', { 'to-force-again': FORCE_AGAIN })
+    env.logger.info('the order to force a new cluster was carried out or ignored before', {
+      'to-force-again': FORCE_AGAIN,
+    })
   const data = await openData(
     start,
     isNewJoin ? await untilAborted(env.signal, originToJoin(start, MEMBER_LIST_TIMEOUT_MS, parts.httpGet)) : 'empty',

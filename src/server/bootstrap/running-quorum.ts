@@ -3,8 +3,8 @@
 
 import { hexId } from '../../base/index.js'
 import type { FileSystem } from '../../env/index.js'
-import type { MemberRecord } from '../../proto/index.js'
-import type { ServerConfig } from '../config/index.js'
+import { type MemberRecord, computeMemberId } from '../../proto/index.js'
+import { type ServerConfig, urlTexts } from '../config/index.js'
 import { configuredCluster, copiedDiskError } from './copied-disk.js'
 import { type PeerHttpGet, fetchClusterWithId } from './existing-cluster.js'
 import { MEMBER_LIST_TIMEOUT_MS, newReplacementRecord, otherPeerUrls, ownMembership } from './replace/replace.js'
@@ -12,6 +12,7 @@ import { MEMBER_LIST_TIMEOUT_MS, newReplacementRecord, otherPeerUrls, ownMembers
 /**
  * Returns the running voters that are a quorum, with this member or without it; none if there is no such quorum. It
  * goes by their member lists, since this member's own may be outdated or corrupt.
+ * @throws Error with both remedies, if the flags do not show whether this is the member or a copy of it
  */
 export async function runningQuorum(
   config: ServerConfig,
@@ -36,13 +37,28 @@ export async function runningQuorum(
   for (const members of lists.values()) {
     if (members === undefined) continue
     const self = members.find(({ id }) => id === own.id)
-    // A copy on another machine is forced in order to get a separate cluster. It must not take the original's place.
-    const record = self && newReplacementRecord('lost', own.id, own.clusterId, members, 0)
-    if (record !== undefined && copiedDiskError(configuredCluster(config), record) !== undefined) return []
     const voters = members.filter(({ isLearner }) => !isLearner)
     const running = voters.filter((voter) => voter !== self && voter.peerUrls.some((url) => lists.get(url)))
     const votes = running.length + (self?.isLearner === false ? 1 : 0)
-    if (running.length > 0 && 2 * votes > voters.length) return running
+    if (running.length === 0 || 2 * votes <= voters.length) continue
+    if (self === undefined || isAtListedUrl(self, config)) return running
+    // A copy on another machine is forced in order to get a separate cluster. It must not take the original's place.
+    const record = newReplacementRecord('lost', own.id, own.clusterId, members, 0)
+    const isOriginalUp = self.peerUrls.some((url) => lists.get(url))
+    if (isOriginalUp || copiedDiskError(configuredCluster(config), record) !== undefined) return []
+    throw new Error(
+      `the cluster has a quorum, and this process does not advertise ${self.peerUrls.join()}, so it may be member ` +
+        `${self.name} or a copy of its data. If it is that member, start it without the flag that forces a new cluster. ` +
+        'For a separate cluster, give it an --initial-advertise-peer-urls of its own, an --initial-cluster with only ' +
+        'itself, and --initial-cluster-state=new',
+    )
   }
   return []
+}
+
+/** After `member update`, the flags may still have the member's original URLs, which yield its ID. */
+function isAtListedUrl({ id, peerUrls }: MemberRecord, config: ServerConfig): boolean {
+  const advertised = urlTexts(config.advertisePeerUrls)
+  const own = [...advertised, ...urlTexts(config.listenPeerUrls)]
+  return peerUrls.some((url) => own.includes(url)) || computeMemberId(advertised, config.initialClusterToken) === id
 }

@@ -204,7 +204,7 @@ export const RARE_PATHS: Readonly<Record<string, RegExp>> = {
   'replica forced': /^runbook: force a replica/,
   'lease inspected': /^lease inspected/,
   'range streamed': /^query: stream/,
-  'order ignored': /^log: the order to force a new cluster is done/,
+  'order ignored': /^log: the order to force a new cluster was carried out or ignored before/,
   'flag forgotten': /^flag forgotten/,
   'revision raised': /^revision jump/,
   'space freed': /^runbook: free space/,
