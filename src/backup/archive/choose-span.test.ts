@@ -103,6 +103,13 @@ t.test('the newest span is refused only if it began anew after one with keys', a
   t.same([await choice(spans, toSecond(15)), await choice(spans, toSecond(100))], ['a', 'b'])
 })
 
+t.test('an archiver that reconnects after a recovery does not prolong the old span', async (t) => {
+  const start = encodeRecord(RecordKind.start, at(104), encodeStartRecord({ format: 1, cluster: 'c', after: 4 }))
+  const old = { ...OLD, change: (log: Buffer) => Buffer.concat([log, start]) }
+  for (const seconds of [[], [110]])
+    t.equal(await choice([old, { keys: 'xyz', from: [4, 100], bump: REVISION_BUMP, seconds }]), 'b')
+})
+
 t.test('overlapping spans are refused only if their histories differ', async (t) => {
   const cases: [string, Span, RegExp][] = [
     ['a second archiver', { ...OLD, seconds: [5, 10, 16] }, /^b$/],

@@ -4,7 +4,7 @@
 import type { Archive } from './archive.js'
 import { findCorruptTail } from './lost-end.js'
 import { NAME_TIME_RESOLUTION_MS, startMsOf, type Timeline } from './names.js'
-import { effectiveRestoreTime, followedUntilMs } from './pauses.js'
+import { currentUntilMs, effectiveRestoreTime, followedUntilMs } from './pauses.js'
 import { chooseTimeline, isoTime, type RecoveryTarget, revisionOf } from './point-in-time.js'
 import { openPointInTime } from './restore.js'
 import { hasWholeHistory, haveSameChanges, haveSameCluster, haveSameHistory, UNUSED_REVISION } from './same-history.js'
@@ -64,10 +64,10 @@ const rivalsOf = async (archive: Archive, timeline: Timeline, target: RecoveryTa
   return rivals
 }
 
-/** Tells whether one timeline was still written after the other began. Times in the names of logs are rounded down. */
+/** Tells whether one timeline was still followed after the other began. Times in the names of logs are rounded down. */
 const overlap = async (archive: Archive, a: Timeline, b: Timeline): Promise<boolean> => {
   const [earlier, later] = archive.timelines.indexOf(a) < archive.timelines.indexOf(b) ? [a, b] : [b, a]
-  return startMsOf(later) + NAME_TIME_RESOLUTION_MS < (await archive.reachOf(earlier)).timeMs
+  return startMsOf(later) + NAME_TIME_RESOLUTION_MS < (await currentUntilMs(archive, earlier))
 }
 
 /** Returns the newest revision of a timeline, or the newest in the names of its files if its key is missing. */

@@ -59,6 +59,17 @@ export const effectiveRestoreTime = async (
 }
 
 /**
+ * Returns the last time at which the timeline was its cluster's. An archiver that reconnects after a recovery adds a
+ * record to the old timeline, which must not make that one look newer.
+ */
+export const currentUntilMs = async (archive: Archive, timeline: Timeline): Promise<number> => {
+  const { timeMs, refusal } = await archive.reachOf(timeline)
+  // Without the key, the kinds of the records are unknown.
+  if (refusal !== undefined) return timeMs
+  return Math.max(timeline.fulls.at(-1)?.timeMs ?? 0, await followedUntilMs(archive, timeline))
+}
+
+/**
  * Returns the last time at which an archiver knew the timeline's state, not before its first snapshot. Other records may
  * be later, such as the start of a watch.
  */

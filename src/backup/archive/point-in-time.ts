@@ -5,6 +5,7 @@ import { type Archive, logsByWriter } from './archive.js'
 import { type LeaseTtls, leasesAt, grantedTtlAt } from './lease-log.js'
 import type { RevisionRun } from './log-scan.js'
 import type { FullSnapshotFile, ArchiveLog, Timeline } from './names.js'
+import { currentUntilMs } from './pauses.js'
 
 export type RecoveryTarget =
   | { readonly kind: 'newest' }
@@ -204,7 +205,8 @@ export const chooseTimeline = async (
   }
   const all: { readonly timeline: Timeline; readonly revision: number; readonly timeMs: number }[] = []
   // Include timelines whose encryption key is missing. The restore must then fail, not silently use an older one.
-  for (const timeline of timelines) all.push({ timeline, ...(await archive.reachOf(timeline)) })
+  for (const timeline of timelines)
+    all.push({ timeline, ...(await archive.reachOf(timeline)), timeMs: await currentUntilMs(archive, timeline) })
   const fitting = all.filter(({ timeline, revision }) => {
     const [first] = timeline.fulls
     if (target.kind === 'revision') return first!.revision <= target.revision && target.revision <= revision
