@@ -238,10 +238,13 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
     'refuses pods that its Services would not select',
     { skip: cannotBuild(UNLABELLED_CHART) },
     async (t) => {
-      const { must, refuses } = await namespace(t, 'unlabelled')
+      const { must, refuses, pods } = await namespace(t, 'unlabelled')
       must(`install etcd ${unpackChart(UNLABELLED_CHART, workbench.directory())}`)
       refuses(upgrade, /lack the label quorate\/cluster.*Upgrade to chart 0\.11\.0 first/)
+      await pods([true, true, true])
       must(`upgrade etcd ${unpackChart(RESCUING_CHART, workbench.directory())} --reuse-values`)
+      refuses(upgrade, /wait until all pods are replaced/)
+      await pods([true, true, true])
       must(upgrade)
     },
   )

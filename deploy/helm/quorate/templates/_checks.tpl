@@ -8,8 +8,13 @@
 {{- fail "this release has chart 0.1.0 or another project's chart, and Helm would delete its secrets, such as the CA and the password of root. From chart 0.1.0, upgrade to chart 0.11.0 first. From another chart, install this one under a new name" }}
 {{- end }}
 {{- with .quorate.live.spec }}
-{{- if and .replicas (not (hasKey (.template.metadata.labels | default dict) "quorate/cluster")) }}
+{{- $pods := list }}
+{{- if .replicas }}{{ $pods = list .template }}{{ end }}
+{{- range until (int .replicas) }}{{ $pods = append $pods (lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $name .)) }}{{ end }}
+{{- range compact $pods }}
+{{- if not (hasKey (.metadata.labels | default dict) "quorate/cluster") }}
 {{- fail "the running pods lack the label quorate/cluster, so the Services would drop all of them at once. Upgrade to chart 0.11.0 first, and wait until all pods are replaced" }}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- if gt (len $name) 52 }}
