@@ -250,6 +250,8 @@ t.test('checks state, gates and timing as for flags', async (t) => {
   t.match(errorOf({ argv: toTime.slice(0, 1) }), /needs --quorate-restore-from/)
   t.match(errorOf({ argv: [...toTime, '--quorate-restore-max-age=1h'] }), /contradicts/)
   t.match(errorOf({ argv: [...toTime, '--quorate-restore-to-time=2026-01-31T19:00:00'] }), /has no zone/)
+  t.ok(mustRun({ argv: toTime.slice(1), env: { ETCD_QUORATE_RESTORE_TO_TIME: '' } }).config.isRestoreTimeEmpty)
+  t.notOk(mustRun({ argv: toTime.slice(1) }).config.isRestoreTimeEmpty)
   const needsAuto = '--quorate-restore-from needs --initial-cluster-state=auto, or a new cluster of one member'
   t.equal(errorOf({ file: `${restore}/x\ninitial-cluster-state: existing` }), needsAuto)
   t.equal(errorOf({ file: `${restore}/x\ninitial-cluster: a=http://a:1,b=http://b:1` }), needsAuto)

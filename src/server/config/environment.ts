@@ -34,7 +34,9 @@ export const applyEnvironment = (env: NodeJS.ProcessEnv, settings: Settings): En
   for (const name of NAMES_BY_TEXT) {
     const variable = envVariableOf(name)
     const value = env[variable]
-    if (fromCommandLine.has(variable) || value === undefined || value === '' || name === 'version') continue
+    // An empty time comes from an unset shell variable. Taken as no time, it would restore the newest state.
+    const isUnset = value === undefined || (value === '' && name !== 'quorate-restore-to-time')
+    if (fromCommandLine.has(variable) || isUnset || name === 'version') continue
     used.add(variable)
     const problem = settings.setText(name, value)
     if (problem !== undefined && isRemovedFlag(name)) settings.putChecked(name, value)
