@@ -214,8 +214,15 @@ await playAll({
     await all[0].stop()
     const copy = stage.newMachine()
     copy.disks = await all[0].disks.copy()
-    copy.startOnce([...stage.flags('auto', [copy]), FORCE])
-    assert.match(await stage.exit(copy), /may be member m1 or a copy.*--initial-cluster with only itself/)
+    const isRefused = async (): Promise<void> => {
+      copy.startOnce([...stage.flags('auto', [copy]), FORCE])
+      assert.match(await stage.exit(copy), /may be member \w+ or a copy.*--initial-cluster with only itself/)
+    }
+    await isRefused()
+    all[0].wipe()
+    await stage.serve(all[0], stage.flags('join', all))
+    await stage.voters(all[1], all)
+    await isRefused()
     await stage.serve(copy, [...stage.flags('new', [copy]), FORCE])
     assert.equal(sizeAt(copy), 1)
   },

@@ -1,7 +1,7 @@
 // Asks the other members whether the cluster still has a quorum, before a new one is forced. A flag that was left in a
 // member's settings, or a disk that was reverted to before its use, would otherwise split a healthy cluster.
 
-import { hexId } from '../../base/index.js'
+import { type MemberId, hexId } from '../../base/index.js'
 import type { FileSystem } from '../../env/index.js'
 import { type MemberRecord, computeMemberId } from '../../proto/index.js'
 import { type ServerConfig, urlTexts } from '../config/index.js'
@@ -41,24 +41,27 @@ export async function runningQuorum(
     const running = voters.filter((voter) => voter !== self && voter.peerUrls.some((url) => lists.get(url)))
     const votes = running.length + (self?.isLearner === false ? 1 : 0)
     if (running.length === 0 || 2 * votes <= voters.length) continue
-    if (self === undefined || isAtListedUrl(self, config)) return running
     // A copy on another machine is forced in order to get a separate cluster. It must not take the original's place.
-    const record = newReplacementRecord('lost', own.id, own.clusterId, members, 0)
-    const isOriginalUp = self.peerUrls.some((url) => lists.get(url))
-    if (isOriginalUp || copiedDiskError(configuredCluster(config), record) !== undefined) return []
+    if (self?.peerUrls.some((url) => lists.get(url)) === true) return []
+    // The cluster may have replaced this member, and list its URL under another ID.
+    if (isOriginal(own.id, self === undefined ? members : [self], config)) return running
+    const removed = { id: own.id, name: config.name, peerUrls: [], isLearner: false }
+    const record = newReplacementRecord('lost', own.id, own.clusterId, self ? members : [...members, removed], 0)
+    if (copiedDiskError(configuredCluster(config), record) !== undefined) return []
     throw new Error(
-      `the cluster has a quorum, and this process does not advertise ${self.peerUrls.join()}, so it may be member ` +
-        `${self.name} or a copy of its data. If it is that member, start it without the flag that forces a new cluster. ` +
-        'For a separate cluster, give it an --initial-advertise-peer-urls of its own, an --initial-cluster with only ' +
-        'itself, and --initial-cluster-state=new',
+      `the cluster has a quorum, and does not list this process's peer URL, so it may be member ${hexId(own.id)} or ` +
+        'a copy of its data. If it is that member, start it without the flag that forces a new cluster. For a separate ' +
+        'cluster, give it an --initial-advertise-peer-urls of its own, an --initial-cluster with only itself, and ' +
+        '--initial-cluster-state=new',
     )
   }
   return []
 }
 
-/** After `member update`, the flags may still have the member's original URLs, which yield its ID. */
-function isAtListedUrl({ id, peerUrls }: MemberRecord, config: ServerConfig): boolean {
+/** Tells whether this process has a URL of `listed`, or the URLs that member `id` had before any `member update`. */
+function isOriginal(id: MemberId, listed: readonly MemberRecord[], config: ServerConfig): boolean {
   const advertised = urlTexts(config.advertisePeerUrls)
   const own = [...advertised, ...urlTexts(config.listenPeerUrls)]
-  return peerUrls.some((url) => own.includes(url)) || computeMemberId(advertised, config.initialClusterToken) === id
+  if (listed.some(({ peerUrls }) => peerUrls.some((url) => own.includes(url)))) return true
+  return config.arePeerUrlsGiven && computeMemberId(advertised, config.initialClusterToken) === id
 }

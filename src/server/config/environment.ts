@@ -21,7 +21,7 @@ const SECRET: ReadonlySet<FlagName> = new Set<FlagName>(['discovery-password', '
 /** Matches the name or value of an unknown variable that may be a secret. `@` ends the password in a URL. */
 const MAY_BE_SECRET = /pass|pasw|psw|pw|sig=|secret|token|jwt|key|cred|auth|user|login|root|admin|private|@/i
 
-/** Applies `env` to the settings that the command line left unset. An empty variable counts as missing. */
+/** Applies `env` to the settings that the command line left unset. An empty variable counts as missing, except for the time of a restore. */
 export const applyEnvironment = (env: NodeJS.ProcessEnv, settings: Settings): EnvironmentResult => {
   const lines: DeferredLogLine[] = []
   const fromCommandLine = new Set(FLAG_NAMES.filter((name) => settings.isSet(name)).map(envVariableOf))
