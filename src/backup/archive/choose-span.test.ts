@@ -26,6 +26,8 @@ interface Span {
   readonly cluster?: string
   readonly bump?: number
   readonly change?: (log: Buffer) => Uint8Array
+  /** Second at which another archiver opens a log at the last revision, and gets no further. */
+  readonly restart?: number
 }
 
 const bumped = async (snapshot: Uint8Array, by: number): Promise<Uint8Array> => {
@@ -39,7 +41,7 @@ const bumped = async (snapshot: Uint8Array, by: number): Promise<Uint8Array> => 
 /** Returns the letter of the chosen span, or the refusal. The spans are `a`, `b` and so on. */
 const choice = async (spans: readonly Span[], target: RecoveryTarget = NEWEST, named?: string): Promise<string> => {
   const files = new TestingArchive()
-  for (const [i, { keys, from, seconds = [], cluster = 'c', bump = 0, change }] of spans.entries()) {
+  for (const [i, { keys, from, seconds = [], cluster = 'c', bump = 0, change, restart }] of spans.entries()) {
     const [id, history, after, startMs] = [`0000000${'abc'[i]}`, new History(), from[0] + bump, at(from[1])]
     for (const key of keys) history.toggle([key])
     files.append(fullSnapshotName(after, startMs, id), await bumped(await history.snapshot(from[0]), bump))
@@ -51,6 +53,12 @@ const choice = async (spans: readonly Span[], target: RecoveryTarget = NEWEST, n
     const start = encodeRecord(RecordKind.start, startMs, encodeStartRecord({ format: 1, cluster, after }))
     const log = Buffer.concat([start, ...records])
     files.append(logName(after, startMs, id, id), change?.(log) ?? log)
+    if (restart === undefined) continue
+    const again = encodeStartRecord({ format: 1, cluster, after: history.revision })
+    files.append(
+      logName(history.revision, at(restart), id, '0000000f'),
+      encodeRecord(RecordKind.start, at(restart), again),
+    )
   }
   const chosen = await chooseSpan(await Archive.open(files), target, named && `0000000${named}`)
   return (typeof chosen === 'string' ? chosen : chosen.manual).replaceAll('0000000', '')
@@ -108,6 +116,11 @@ t.test('an archiver that reconnects after a recovery does not prolong the old sp
   const old = { ...OLD, change: (log: Buffer) => Buffer.concat([log, start]) }
   for (const seconds of [[], [110]])
     t.equal(await choice([old, { keys: 'xyz', from: [4, 100], bump: REVISION_BUMP, seconds }]), 'b')
+})
+
+t.test('a log with only a start record does not hide how long its span was followed', async (t) => {
+  const other: Span = { keys: 'p', from: [1, 7], seconds: [9, 20], cluster: 'd' }
+  matches(t, await choice([{ ...OLD, restart: 10 * 3600 }, other], toSecond(12)), TWO)
 })
 
 t.test('overlapping spans are refused only if their histories differ', async (t) => {

@@ -66,7 +66,8 @@ export const currentUntilMs = async (archive: Archive, timeline: Timeline): Prom
   const { timeMs, refusal } = await archive.reachOf(timeline)
   // Without the key, the kinds of the records are unknown.
   if (refusal !== undefined) return timeMs
-  return Math.max(timeline.fulls.at(-1)?.timeMs ?? 0, await followedUntilMs(archive, timeline))
+  // A period ends at its latest time, which is in the future if the clock was ahead for a while.
+  return Math.min(timeMs, Math.max(timeline.fulls.at(-1)?.timeMs ?? 0, await followedUntilMs(archive, timeline)))
 }
 
 /**
@@ -74,11 +75,13 @@ export const currentUntilMs = async (archive: Archive, timeline: Timeline): Prom
  * be later, such as the start of a watch.
  */
 export const followedUntilMs = async (archive: Archive, timeline: Timeline): Promise<number> => {
-  let untilMs = timeline.fulls[0]?.timeMs ?? 0
-  for (const log of archive.logsUntil(timeline, Infinity)) {
-    untilMs = Math.max(untilMs, (await stretchesOf(archive, log))?.at(-1)?.last.timeMs ?? 0)
-  }
-  return untilMs
+  const recent = archive.logsUntil(timeline, Infinity)
+  const endOf = async (log: ArchiveLog): Promise<number> => (await stretchesOf(archive, log))?.at(-1)?.last.timeMs ?? 0
+  let untilMs = 0
+  for (const log of recent) untilMs = Math.max(untilMs, await endOf(log))
+  // An archiver that was restarted long after a recovery leaves a log with only a start record.
+  for (const log of timeline.logs.toReversed()) if (!recent.includes(log)) untilMs ||= await endOf(log)
+  return Math.max(untilMs, timeline.fulls[0]?.timeMs ?? 0)
 }
 
 /** Merges the periods that the archivers covered, and returns the pauses between them since the first snapshot. */
