@@ -75,7 +75,8 @@ export async function playSlip(seed: number, fixed: Partial<SlipPlan> = {}): Pro
 /** A refusal whose remedy is the right path. */
 const WRONG_PATH = /[Cc]orrect --data-dir or --wal-dir|there is no log in|is encrypted/
 /** Other causes in the table of docs/operating/backup.md. Their remedy is that of different origins. */
-const WRONG_DATA = /cluster ID mismatch|already been bootstrapped|permanently removed|removed$|keeps its data/
+const WRONG_DATA =
+  /in the place of another|cluster ID mismatch|already been bootstrapped|permanently removed|removed$|keeps its data/
 /** Signs of a member that has no data and finds no cluster to join. */
 const NO_CLUSTER = /^waiting |cannot fetch cluster info|error validating peerURLs/m
 
