@@ -58,9 +58,9 @@ t.test('restores a kubeadm cluster', { skip: missingMachines('etcd', 'etcdctl', 
   }
   const put = await first.run('etcdctl put /registry/new x -w json', ETCDCTL)
   t.ok(
-    (JSON.parse(put) as { header: { revision: number } }).header.revision > 1e9,
-    'the revision is raised, so that clients reload',
+    (JSON.parse(put) as { header: { revision: number } }).header.revision > 2e9,
+    'each of the two commands has raised the revision, so that clients reload',
   )
-  await first.run("until ls /mnt/backups/etcd | grep -E '^full-1[0-9]{9}-'; do sleep 0.2; done")
+  await first.run("until ls /mnt/backups/etcd | grep -E '^full-2[0-9]{9}-'; do sleep 0.2; done")
   t.pass('the archiver continues with the restored cluster')
 })

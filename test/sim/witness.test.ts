@@ -4,9 +4,11 @@
 import assert from 'node:assert/strict'
 import type { MemberId } from '#src/base/index.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import type { WitnessStore } from '#src/env/index.js'
+import { type WitnessStore, silentLogger } from '#src/env/index.js'
+import { openWal } from '#src/storage/index.js'
 import { WITNESS } from './server/bucket.js'
 import { CLUSTER, KV, MAINTENANCE } from './server/client.js'
+import { DATA_DIR, USUAL_WAL_DIR } from './server/disks.js'
 import type { Machine } from './server/machine.js'
 import { restoreMember, saveSnapshot } from './server/slips.js'
 import { type Script, type Stage, playAll, putOf } from './server/stage.js'
@@ -648,14 +650,34 @@ await playAll({
     assert(isErased)
   },
 
+  async 'a former member is not forced beside a holder that serves alone'(stage) {
+    const [first, second, removed] = (await stage.bootstrapOnce(3, 'new', WITNESS)) as [Machine, Machine, Machine]
+    const id = idOf(removed)
+    await removed.stop()
+    await stage.retry(first, CLUSTER.memberRemove, removal(id))
+    const { leader, follower } = await protectedPair(stage, [first, second])
+    follower.kill()
+    await stage.put(leader, 'alone')
+    removed.startOnce([...removed.flags, '--force-new-cluster'])
+    await sleep(stage, 10_000)
+    assert.match(removed.log, /ignored --force-new-cluster/)
+    await stage.call(leader, KV.put, putOf('k'))
+  },
+
   async 'a force that is refused leaves the record to the holder'(stage) {
     const [first, second, removed] = (await stage.bootstrapOnce(3, 'new', WITNESS)) as [Machine, Machine, Machine]
     await sleep(stage, 6000)
     await stage.retry(first, CLUSTER.memberRemove, removal(idOf(removed)))
     await stage.exit(removed)
+    // The others may have closed their links before it heard that its removal was committed.
+    const options = { clock: { monotonicMs: () => 0 }, logger: silentLogger, segmentBytes: 256 * 1024 }
+    const { wal, recovered } = await openWal(removed.disks.data, USUAL_WAL_DIR, `${DATA_DIR}/member/snap`, options)
+    await wal.append({ ...recovered.hardState, commit: recovered.entries.at(-1)!.index }, [], true)
+    await wal.close()
     const { leader, follower } = await protectedPair(stage, [first, second])
     follower.kill()
     await stage.put(leader, 'alone')
+    cutLink(stage, { leader, follower: removed })
     removed.startOnce([...removed.flags, '--force-new-cluster'])
     assert.match(await stage.exit(removed), /is in no cluster/)
     await sleep(stage, 10_000)

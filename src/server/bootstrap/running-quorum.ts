@@ -39,7 +39,9 @@ export async function runningQuorum(
     const self = members.find(({ id }) => id === own.id)
     const voters = members.filter(({ isLearner }) => !isLearner)
     const running = voters.filter((voter) => voter !== self && voter.peerUrls.some((url) => lists.get(url)))
-    const votes = running.length + (self?.isLearner === false ? 1 : 0)
+    // One of two voters may serve alone with its witness, and forcing would take that from it.
+    const witness = config.witnessUrl !== '' && voters.length === 2 ? 1 : 0
+    const votes = running.length + (self?.isLearner === false ? 1 : 0) + witness
     if (running.length === 0 || 2 * votes <= voters.length) continue
     // A copy on another machine is forced in order to get a separate cluster. It must not take the original's place.
     if (self?.peerUrls.some((url) => lists.get(url)) === true) return []

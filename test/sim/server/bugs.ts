@@ -31,6 +31,7 @@ import { MemoryBudget, ServerRunner } from '#src/server/index.js'
 import { StoredLog } from '#src/member/consensus/stored-log.js'
 import { EntrySpans } from '#src/storage/wal/entry-spans.js'
 import { Wal } from '#src/storage/wal/wal.js'
+import { DATA_DIR } from './disks.js'
 import { patch } from './patch.js'
 import { STORAGE_BUGS } from './storage-bugs.js'
 import { WITNESS_BUGS } from './witness-bugs.js'
@@ -93,15 +94,14 @@ const PAST_FAULTS = {
   'no disk space is reserved for tombstones': () =>
     patch(DiskSpace.prototype, 'reserveTombstones', () => () => undefined),
   'a large write is taken to fit into the margin': () => patch(SpaceGuard.prototype, 'expect', () => () => undefined),
-  'a forgotten flag forces again': (world: World) =>
+  'a forgotten flag forces again': () =>
     patch(
-      ServerRunner.prototype,
-      'open',
+      DiskDataDir.prototype,
+      'prepare',
       (original) =>
-        async function (this: ServerRunner, signal) {
-          const { disks } = world.machines.find(({ name }) => name === this.config.name) ?? {}
-          await disks?.data.remove(`${this.config.memberDir}/${FLAG_ORDER}`)
-          return original.call(this, signal)
+        async function (this: DiskDataDir) {
+          await original.call(this)
+          await this.fs.remove(`${DATA_DIR}/member/${FLAG_ORDER}`)
         },
     ),
   'a forced cluster keeps its revision': () =>

@@ -101,7 +101,7 @@ class Slip {
     this.#all = [stage.newMachine(), stage.newMachine(), stage.newMachine()]
   }
 
-  get #order(): string {
+  #order(): string {
     return this.#plan.hasFlag ? '--force-new-cluster' : '--quorate-force-once=1'
   }
 
@@ -114,7 +114,7 @@ class Slip {
     if (runbook === 'force') {
       this.#keys = await this.#keysAt(first)
       await Promise.all(all.map((machine) => machine.stop()))
-      await stage.serve(first, [...this.#flags(), this.#order])
+      await stage.serve(first, [...this.#flags(), this.#order()])
       await this.#join(second)
       await this.#prepareJoin(third)
     } else {
@@ -174,7 +174,7 @@ class Slip {
     const { runbook, slip, source, isLate } = this.#plan
     await machine.stop()
     if (slip === 'snapshot') return this.#restore(machine, this.#wrongSnapshot)
-    if (slip === 'order') return void (machine.flags = [...machine.flags, this.#order])
+    if (slip === 'order') return void (machine.flags = [...machine.flags, this.#order()])
     if (slip === 'repeat') {
       if (runbook === 'replace') await this.#prepareJoin(machine)
       // The order to force is still in the flags.
@@ -188,7 +188,7 @@ class Slip {
       return this.#prepareJoin(machine)
     }
     // A whole old copy has no sign that the order was carried out, and the others may be down (docs/guarantees.md).
-    if (source !== 'empty') machine.flags = machine.flags.filter((flag) => flag !== this.#order)
+    if (source !== 'empty') machine.flags = machine.flags.filter((flag) => flag !== this.#order())
     if (runbook === 'archive' && !isLate && source === 'empty') machine.flags = this.#flags('auto')
     const right = machine.disks
     const wrong = this.#wrongDisks.get(machine) ?? new Disks(this.#stage.world.random, right.data.capacityBytes, false)
