@@ -98,6 +98,18 @@ const learnerFollows: Script = async (stage) => {
   }
 }
 
+/** Its member list is empty until the leader has heard it. */
+const joinerWithoutClaim: Script = async (stage) => {
+  const [member] = (await stage.bootstrapOnce(3)) as [Machine]
+  await stage.put(member, 'k')
+  const learner = stage.newMachine()
+  const added = messageOf(etcdserverpb.MemberAddRequest, { peerUrls: [learner.peerUrl], isLearner: true })
+  await stage.retry(member, CLUSTER.memberAdd, added)
+  const { id } = stage.world.leader!.member!.state.membership.members().find(({ isLearner }) => isLearner)!
+  const restore = withoutClaim(id)
+  await stage.serve(learner, stage.flags('existing')).finally(restore)
+}
+
 /** Looks like three lost disks and one survivor, so the operator has to say that it is meant. */
 const beginsBesideForgotten: Script = async (stage) => {
   const members = await stage.bootstrapOnce(3)
@@ -114,6 +126,7 @@ const beginsBesideForgotten: Script = async (stage) => {
 }
 
 const results = {
+  'a member without a claim joins a cluster whose history is dated': await play(joinerWithoutClaim),
   'a learner that has yet to serve follows a new leader without a claim': await play(learnerFollows),
   'a new token begins a cluster beside a forgotten machine that runs': await play(beginsBesideForgotten),
   'no snapshot cuts the naming entry off before the name is stored': await play(outlastsPowerLoss, {

@@ -82,12 +82,23 @@ export function fetchClusterWithId(
   timeoutMs: number,
   httpGet: PeerHttpGet,
 ): Promise<ExistingCluster | undefined> {
+  return askAll(id, urls, timeoutMs, httpGet).catch(() => undefined)
+}
+
+/** Like `fetchClusterWithId`, but returns the list alone. It is empty at a member that has joined and has no log yet. */
+export const fetchMemberList = (...query: Parameters<typeof askAll>): Promise<readonly MemberRecord[] | undefined> =>
+  askAll(...query).then(
+    ({ members }) => members,
+    ({ errors }: AggregateError) => (errors.some((error) => error instanceof NoMembers) ? [] : undefined),
+  )
+
+function askAll(id: string, urls: readonly string[], timeoutMs: number, get: PeerHttpGet): Promise<ExistingCluster> {
   const asked = urls.map(async (url) => {
-    const cluster = await fetchCluster([url], timeoutMs, httpGet, undefined)
+    const cluster = await fetchCluster([url], timeoutMs, get, undefined)
     if (hexId(cluster.clusterId) !== id) throw new Error('another cluster answers')
     return cluster
   })
-  return Promise.any(asked).catch(() => undefined)
+  return Promise.any(asked)
 }
 
 /** Returns the origin for a joining member's new log: the one reported by the first peer that lists this member. */

@@ -99,7 +99,7 @@ export class LostDiskCheck {
     this.#held.set(id, held)
     void this.#parts.membersAt(id).then((members) => {
       this.#held.delete(id)
-      if (members === undefined) this.#onFailure(id)
+      if (members === undefined || members.length === 0) this.#onFailure(id)
       else this.#learn(id, isPublishedVoter(members, this.#parts.self))
       if (this.#hears(id)) this.#parts.receiver.onMessages([...held.values()])
     })

@@ -23,7 +23,7 @@ import type { PeerOrigin, RaftNetwork } from '../../net/index.js'
 import { ApplyTimer } from '../../telemetry/request-log/index.js'
 import { type MemberRecord, quoratepeer, type raftpb } from '../../proto/index.js'
 import { BackupReports } from '../backup-reports.js'
-import { fetchClusterWithId } from '../bootstrap/existing-cluster.js'
+import { fetchMemberList } from '../bootstrap/existing-cluster.js'
 import { HistoryCheck } from '../bootstrap/history-check.js'
 import { DiskLost, LostDiskCheck } from '../bootstrap/lost-disk.js'
 import { MEMBER_LIST_TIMEOUT_MS, otherPeerUrls } from '../bootstrap/replace/replace.js'
@@ -309,7 +309,7 @@ export class MemberWiring {
     return check.guard()
   }
 
-  async #membersAt(id: MemberId): Promise<readonly MemberRecord[] | undefined> {
+  #membersAt(id: MemberId): Promise<readonly MemberRecord[] | undefined> {
     const { config, env, dial } = this.#context
     const { member } = this
     const urls =
@@ -317,7 +317,7 @@ export class MemberWiring {
       this.#data.openedLog.remotes.find((remote) => remote.id === id)?.urls ??
       otherPeerUrls([], config)
     const httpGet = peerHttpGetter(config, env, dial)
-    return (await fetchClusterWithId(hexId(member.clusterId), urls, MEMBER_LIST_TIMEOUT_MS, httpGet))?.members
+    return fetchMemberList(hexId(member.clusterId), urls, MEMBER_LIST_TIMEOUT_MS, httpGet)
   }
 
   /**
