@@ -1,5 +1,5 @@
 export { exportEtcdDatabaseIn } from './left-database.js'
-export { type RestoreTarget, restoreSnapshot, restoreState } from './restore.js'
+export { type RestoreTarget, restoreSnapshot, checkRestoreDirectories, restoreState } from './restore.js'
 export { bucketOf, withBumpedRevision, type StoredState, storedState, withRows } from './restored-database.js'
 export { type SalvageFinding, salvageDataDir } from './salvage/salvage.js'
 export { verifySnapshotStream, outputSnapshot, asSnapshotStream, saveSnapshot } from './save.js'

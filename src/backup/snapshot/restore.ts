@@ -87,7 +87,7 @@ export const restoreSnapshot = (options: RestoreOptions): Promise<void> =>
  */
 export const restoreState = async (options: RestoreTarget, open: () => Promise<StoredState>): Promise<void> => {
   const { fs, dataDir, walDir, keys = [] } = options
-  await checkDirectories(options)
+  await checkRestoreDirectories(options)
   const members = initialMembers(options.initial, options.token)
   const part = `${dataDir}/${UNFINISHED_RESTORE}`
   const walPart = walDir === undefined ? walDirIn(part) : `${walDir}/${WAL_PART}`
@@ -131,7 +131,12 @@ const removeIfEmpty = async (fs: FileSystem, directory: string): Promise<void> =
   if ((await fs.list(directory)).length === 0) await fs.removeTree(directory)
 }
 
-const checkDirectories = async ({ fs, dataDir, walDir }: RestoreTarget): Promise<void> => {
+/** @throws RestoreRefused if the data or log directory is not empty */
+export const checkRestoreDirectories = async ({
+  fs,
+  dataDir,
+  walDir,
+}: Pick<RestoreTarget, 'fs' | 'dataDir' | 'walDir'>): Promise<void> => {
   const names = await fs.list(dataDir).catch(() => ['unreadable'])
   // A killed restore may have left this directory; it is replaced.
   if (names.some((name) => name !== UNFINISHED_RESTORE && name !== LOST_AND_FOUND)) {

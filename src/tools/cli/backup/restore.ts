@@ -11,6 +11,7 @@ import { nodeFileSystem, openLogger, systemClock } from '../../../host/index.js'
 import {
   withBumpedRevision,
   asSnapshotStream,
+  checkRestoreDirectories,
   restoreState,
   outputSnapshot,
   type StoredState,
@@ -84,6 +85,7 @@ const restorePointInTime = async (
     return withBumpedRevision(point.state, point.state.bumpRevision)
   }
   try {
+    if (member !== undefined) await checkRestoreDirectories({ fs, ...member })
     const span = await chooseSpan(archive, target, flags.text('span') || undefined)
     if (typeof span !== 'string') throw new CommandFailed(span.manual)
     if (member === undefined) {
