@@ -223,18 +223,19 @@ await playAll({
     await stage.serve(all[0], stage.flags('join', all))
     await stage.voters(all[1], all)
     await isRefused()
-    await stage.serve(copy, [...stage.flags('new', [copy]), FORCE])
+    const asOriginal = [`--name=${all[0].name}`, `--initial-cluster=${all[0].name}=${copy.peerUrl}`]
+    await stage.serve(copy, [...stage.flags('new', [copy]), ...asOriginal, FORCE])
     assert.equal(sizeAt(copy), 1)
   },
 
-  async 'a copy whose original runs is forced, whatever its other flags'(stage) {
+  async 'a process whose listed URL answers is refused, since members may have swapped addresses'(stage) {
     const all = (await stage.bootstrapOnce(3)) as Three
     const copy = stage.newMachine()
     await all[0].stop()
     copy.disks = await all[0].disks.copy()
     await stage.serve(all[0])
-    await stage.serve(copy, [...stage.flags('auto', [copy]), FORCE])
-    assert.equal(sizeAt(copy), 1)
+    copy.startOnce([...stage.flags('auto', [copy]), FORCE])
+    assert.match(await stage.exit(copy), /may be member \w+ or a copy/)
   },
 
   async 'a flag that an empty directory has ignored does not act later'(stage) {

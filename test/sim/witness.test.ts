@@ -664,6 +664,23 @@ await playAll({
     await stage.call(leader, KV.put, putOf('k'))
   },
 
+  async 'a copy of either member is forced only without the witness of the pair'(stage) {
+    const { leader, follower } = await startPair(stage)
+    follower.kill()
+    await stage.put(leader, 'alone')
+    for (const original of [follower, leader]) {
+      const copy = stage.newMachine()
+      copy.disks = await original.disks.copy()
+      const flags = [...stage.flags('new', [copy]), '--force-new-cluster']
+      copy.startOnce([...flags, WITNESS])
+      assert.match(await stage.exit(copy), /or a copy.*no --quorate-witness/)
+      await stage.serve(copy, flags)
+      await copy.stop()
+    }
+    await sleep(stage, 10_000)
+    await stage.call(leader, KV.put, putOf('k'))
+  },
+
   async 'a force that is refused leaves the record to the holder'(stage) {
     const [first, second, removed] = (await stage.bootstrapOnce(3, 'new', WITNESS)) as [Machine, Machine, Machine]
     await sleep(stage, 6000)

@@ -42,19 +42,22 @@ export async function runningQuorum(
     // One of two voters may serve alone with its witness, and forcing would take that from it.
     const witness = config.witnessUrl !== '' && voters.length === 2 ? 1 : 0
     const votes = running.length + (self?.isLearner === false ? 1 : 0) + witness
-    if (running.length === 0 || 2 * votes <= voters.length) continue
-    // A copy on another machine is forced in order to get a separate cluster. It must not take the original's place.
-    if (self?.peerUrls.some((url) => lists.get(url)) === true) return []
+    // The original answers there, or another member that has been given its address.
+    const isTaken = self?.peerUrls.some((url) => lists.get(url)) === true
+    if ((running.length === 0 && !(isTaken && witness > 0)) || 2 * votes <= voters.length) continue
     // The cluster may have replaced this member, and list its URL under another ID.
-    if (isOriginal(own.id, self === undefined ? members : [self], config)) return running
+    if (!isTaken && isOriginal(own.id, self === undefined ? members : [self], config)) return running
+    // A copy on another machine is forced in order to get a separate cluster. It must not take the original's place,
+    // or its witness. A replacement has the name of the member that it replaces, so that name tells nothing.
+    const others = members.map((each) => (each.name === config.name ? { ...each, name: '' } : each))
     const removed = { id: own.id, name: config.name, peerUrls: [], isLearner: false }
-    const record = newReplacementRecord('lost', own.id, own.clusterId, self ? members : [...members, removed], 0)
-    if (copiedDiskError(configuredCluster(config), record) !== undefined) return []
+    const record = newReplacementRecord('lost', own.id, own.clusterId, self ? members : [...others, removed], 0)
+    if (config.witnessUrl === '' && copiedDiskError(configuredCluster(config), record) !== undefined) return []
     throw new Error(
       `the cluster has a quorum, and does not list this process's peer URL, so it may be member ${hexId(own.id)} or ` +
         'a copy of its data. If it is that member, start it without the flag that forces a new cluster. For a separate ' +
-        'cluster, give it an --initial-advertise-peer-urls of its own, an --initial-cluster with only itself, and ' +
-        '--initial-cluster-state=new',
+        'cluster, give it an --initial-advertise-peer-urls of its own, an --initial-cluster with only itself, ' +
+        '--initial-cluster-state=new, and no --quorate-witness',
     )
   }
   return []

@@ -105,7 +105,7 @@ export const unsafeFlags = {
     'bool',
     'false',
     WORKS,
-    'Create a new cluster of only this member from its data. Acts once, and never beside a quorum.',
+    'Create a new cluster of only this member from its data. Acts once, and never splits a quorum.',
   ),
   'unsafe-no-fsync': row('bool', 'false', WORKS, 'Do not sync files: a crash of the machine loses acknowledged data.'),
 } as const

@@ -268,7 +268,7 @@ export interface FlagOptions {
   readonly quorateLimitsFile?: string | undefined
   /** Create the user root with the password in this file and enable authentication, if the cluster never had a user. */
   readonly quorateRootPasswordFile?: string | undefined
-  /** Create a new cluster of only this member from its data. Acts once, and never beside a quorum. Default: `false`. */
+  /** Create a new cluster of only this member from its data. Acts once, and never splits a quorum. Default: `false`. */
   readonly forceNewCluster?: boolean | undefined
   /** Do not sync files: a crash of the machine loses acknowledged data. Default: `false`. */
   readonly unsafeNoFsync?: boolean | undefined
