@@ -56,7 +56,7 @@ t.test(
     const before = await machine.run(data)
     await machine.begin(`cd ${repositoryRoot}\n${backup}`)
     await machine.run(`until quorate backup restore --from ${repositoryRoot}/backups --output a.db; do sleep 0.5; done`)
-    t.match(await machine.run('quorate snapshot status a.db -w json'), /"revision":2,/)
+    t.match(await machine.run('quorate snapshot status a.db -w json'), /"revision":1000000002,/)
     t.equal(await machine.run(data), before)
   },
 )
