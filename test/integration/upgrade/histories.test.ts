@@ -5,6 +5,7 @@
 // Needs: etcd 3.7
 import { renameSync } from 'node:fs'
 import t, { type Test } from 'tap'
+import { matches } from '#support/match.js'
 import type { Cluster, ClusterMember, StartFlags } from '../../support/cluster.js'
 import type { RangeResponse } from '../../support/messages.js'
 import { quorateCommand } from '../../support/quorate-command.js'
@@ -53,10 +54,10 @@ async function staysDown(t: Test, began: StartFlags, returns: StartFlags): Promi
   const emptied = members.slice(0, 2)
   members[2]!.launch(returns)
   const down = await waitFor('an exit', () => emptied.find(({ running }) => !running))
-  t.match(down.log, STAYS_DOWN)
+  matches(t, down.log, STAYS_DOWN)
   down.launch()
   t.equal((await down.exited).code, 1)
-  t.match(down.log, STAYS_DOWN, 'the next start is refused')
+  matches(t, down.log, STAYS_DOWN, 'the next start is refused')
   for (const member of emptied) await remount(member)
   for (const member of members) t.same(await keysAt(member), ['old'], member.name)
 }

@@ -20,7 +20,7 @@ import { BASE_FLAGS } from './scenario.js'
 import { type Stage, play, putOf } from './stage.js'
 import { REFUSED_HISTORY } from './world.js'
 
-export const STAYS_DOWN = /different origins: this cluster began empty in the place of another.*delete (\S+)/
+const STAYS_DOWN = /different origins: this cluster began empty in the place of another.*delete (\S+)/
 
 const EXPECTED_EXIT = /different origins|its disk was lost/
 
