@@ -159,7 +159,7 @@ t.test('no metric counts a denied put as refused, even if only a late key of its
   const counted = async (): Promise<number> =>
     [
       ...(await (await fetch(`${server.url}/metrics`)).text()).matchAll(
-        /^quorate_(limit_refused|admission_writes)_total.* [1-9]/gm,
+        /^quorate_(limit_refused_total|admission_writes_total.*"refuse").* [1-9]/gm,
       ),
     ].length
   await t.rejects(anonymous.put('/t/full/k', ''), /user name is empty/)
