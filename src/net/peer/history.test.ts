@@ -49,3 +49,16 @@ t.test('a link stays open when both get the same name', async (t) => {
   await until(() => b.receiver.messages.length > 0)
   t.equal(a.network.activeSinceMs(b.id), sinceMs)
 })
+
+for (const verdict of ['vouched', 'compatible'] as const) {
+  t.test(`a member without a name adopts that of a peer only if it vouches: ${verdict}`, async (t) => {
+    const [unnamed, named] = [await start(1), await start(2, ONE)]
+    t.teardown(() => Promise.all([unnamed.close(), named.close()]))
+    const adopted = new Set<string>()
+    unnamed.history.adopt = (name) => void adopted.add(name)
+    named.history.judge = () => verdict
+    join(unnamed, named)
+    await connected(unnamed, named)
+    t.same([...adopted], verdict === 'vouched' ? [ONE] : [])
+  })
+}
