@@ -10,7 +10,7 @@
 import { createHash } from 'node:crypto'
 import { type HistoryName, type Index, parseHistoryName } from '../../base/index.js'
 import type { Clock, LogEntry, Logger, Random, RecoveredLog } from '../../env/index.js'
-import { decodeLogEntryRequest, isLegacyRequest, raftpb } from '../../proto/index.js'
+import { MalformedMessage, decodeLogEntryRequest, isLegacyRequest, raftpb } from '../../proto/index.js'
 import { recoveredCommit } from '../state/bootstrap.js'
 import { BOOTSTRAP_TERM } from './blank-log-tracker.js'
 
@@ -33,12 +33,24 @@ function firstName(entries: readonly LogEntry[], commit = Infinity): HistoryName
   for (const { type, index, data } of entries) {
     if (index > commit) break
     if (type !== raftpb.EntryType.EntryNormal || data.length === 0) continue
-    // etcd 3.4 and 3.5 publish with a v2 request.
-    const offered = isLegacyRequest(data) ? '' : decodeLogEntryRequest(data).clusterMemberAttrSet?.history
+    const offered = offerIn(data)
     if (offered === undefined) continue
     return parseHistoryName(offered) ?? `0-${createHash('sha256').update(data).digest('hex').slice(0, 16)}`
   }
   return undefined
+}
+
+/** Returns undefined if the entry publishes no attributes, and an empty text if it does so without a name. */
+function offerIn(data: Uint8Array): string | undefined {
+  // etcd 3.4 and 3.5 publish with a v2 request.
+  if (isLegacyRequest(data)) return ''
+  try {
+    return decodeLogEntryRequest(data).clusterMemberAttrSet?.history
+  } catch (error) {
+    // Only the state machine judges an entry. It may never apply this one, so it must not keep the member down.
+    if (error instanceof MalformedMessage) return undefined
+    throw error
+  }
 }
 
 export interface HistoryParts {
