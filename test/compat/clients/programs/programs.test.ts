@@ -1,6 +1,6 @@
 // The watches, maps and locks of quorate's client deliver everything in random programs, on quorate and on etcd.
 //
-// Runs: nightly, long
+// Runs: long
 import t from 'tap'
 import { seedsToRun } from '#support/base.js'
 import { missingReference } from '../../../support/reference-etcd.js'
