@@ -21,7 +21,7 @@ const WARN_EVERY_MS = 60_000
 const MEASURED_MS_MIN = 900
 /** Time after which a rule that has matched nothing is reported. */
 const UNMATCHED_MS = 30_000
-/** Names under which reached limits appear in the event history. `quorate status` looks for `SIZE_TASK`. */
+/** Names under which reached limits appear in the event history. */
 const SIZE_TASK = 'accept more data'
 const RATE_TASK = 'accept more requests'
 
