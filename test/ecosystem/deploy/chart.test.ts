@@ -142,7 +142,7 @@ t.test('forcing and restoring to a time are orders with an ID', { skip }, (t) =>
   const [, advice = ''] = /^helm install .*?(--set .*)$/m.exec(
     example('docs/operating/kubernetes.md', 'helm uninstall etcd --wait'),
   )!
-  matches(t, configOf(joins, ...advice.replace('"$TIME"', toTime).split(' ')), {
+  matches(t, configOf(joins, ...advice.replace('"${TIME:?}"', toTime).split(' ')), {
     initialClusterState: 'auto',
     flags: { 'quorate-restore-id': toTime },
   })
