@@ -22,7 +22,7 @@ export const isInverted = ({ lo, hi }: PermissionRange): boolean => hi <= lo
  * The union of ranges. Adjacent ones are merged: permissions to `[a, b)` and `[b, c)` give a permission for `[a, c)`.
  */
 export class KeyRangeUnion {
-  readonly #granted: readonly PermissionRange[]
+  readonly granted: readonly PermissionRange[]
   readonly #ordersEnds: boolean
   /** The merged ranges, ascending; undefined if any is inverted. Invariant: they neither overlap nor touch. */
   readonly #merged: readonly PermissionRange[] | undefined
@@ -31,7 +31,7 @@ export class KeyRangeUnion {
 
   /** `granted` must not change later. Its order and `ordersEnds` matter only for inverted ranges: see `RangeTree`. */
   constructor(granted: readonly PermissionRange[], ordersEnds = true) {
-    this.#granted = granted
+    this.granted = granted
     this.#ordersEnds = ordersEnds
     this.#merged = granted.some(isInverted) ? undefined : merged(granted)
   }
@@ -40,25 +40,39 @@ export class KeyRangeUnion {
   covers(range: PermissionRange): boolean {
     const ranges = this.#merged
     if (ranges === undefined || isInverted(range))
-      return (this.#tree ??= new RangeTree(this.#granted, this.#ordersEnds)).covers(range)
-    const { lo, hi } = range
-    let from = 0
-    let to = ranges.length
-    while (from < to) {
-      const middle = (from + to) >> 1
-      if (ranges[middle]!.lo <= lo) from = middle + 1
-      else to = middle
-    }
-    const candidate = ranges[from - 1]
-    return candidate !== undefined && hi <= candidate.hi
+      return (this.#tree ??= new RangeTree(this.granted, this.#ordersEnds)).covers(range)
+    const candidate = ranges[firstEndingAfter(ranges, range.lo)]
+    return candidate !== undefined && candidate.lo <= range.lo && range.hi <= candidate.hi
+  }
+
+  get hasInverted(): boolean {
+    return this.#merged === undefined
+  }
+
+  /** Reports whether the union contains any key of `range`. Neither may have an inverted range. */
+  overlaps({ lo, hi }: PermissionRange): boolean {
+    const candidate = this.#merged![firstEndingAfter(this.#merged!, lo)]
+    return candidate !== undefined && candidate.lo < hi
   }
 
   /** Returns the parts of `range` that the union covers, ascending. */
   partsOf(range: PermissionRange): PermissionRange[] {
-    return (this.#merged ?? merged(this.#granted.filter((granted) => !isInverted(granted))))
+    return (this.#merged ?? merged(this.granted.filter((granted) => !isInverted(granted))))
       .map(({ lo, hi }) => ({ lo: lo < range.lo ? range.lo : lo, hi: hi < range.hi ? hi : range.hi }))
       .filter((part) => !isInverted(part) && this.covers(part))
   }
+}
+
+/** Returns the position of the first of the ascending, disjoint `ranges` that ends after `key`, or their number. */
+function firstEndingAfter(ranges: readonly PermissionRange[], key: Key): number {
+  let from = 0
+  let to = ranges.length
+  while (from < to) {
+    const middle = (from + to) >> 1
+    if (ranges[middle]!.hi <= key) from = middle + 1
+    else to = middle
+  }
+  return from
 }
 
 function merged(ranges: readonly PermissionRange[]): PermissionRange[] {

@@ -2,21 +2,19 @@
 // that every member decides alike, and reads after their barrier, in the turn that reads the state.
 
 import type { Caller, Status } from '../../env/index.js'
-import { type Key, type LeaseId, TextMap } from '../../base/index.js'
+import type { Key, LeaseId } from '../../base/index.js'
 import {
   type AccessVisitor,
   type KeyAccess,
-  authpb,
   errors,
   etcdserverpb,
   authRequirementOf,
   requestKindOf,
 } from '../../proto/index.js'
 import type { AuthStore } from './auth-store.js'
-import { KeyRangeUnion, toPermissionRange, singleKeyPermissionRange } from './key-ranges.js'
+import { toPermissionRange, singleKeyPermissionRange } from './key-ranges.js'
 import type { PermissionRange } from './range-tree.js'
-
-const { PermissionType } = authpb
+import { type PermittedRanges, UserRanges } from './user-ranges.js'
 
 /**
  * The minor version of etcd 3 since which permissions with the same key are ordered by their ends (see `RangeTree`).
@@ -47,16 +45,14 @@ export class Permissions {
   readonly #authStore: AuthStore
   readonly #leases: LeaseKeys
   readonly #etcdMinorVersion: () => number
-  /** Cache of each user's permitted ranges. It is cleared when the auth store or `#ordersEnds` changes. */
-  readonly #permitted = new TextMap<string, PermittedRanges>()
-  #changes = -1
-  #ordersEnds = true
+  readonly #ranges: UserRanges
 
   /** `etcdMinorVersion` returns the minor version of etcd 3 whose permission checks to follow. */
   constructor(authStore: AuthStore, leases: LeaseKeys, etcdMinorVersion: () => number) {
     this.#authStore = authStore
     this.#leases = leases
     this.#etcdMinorVersion = etcdMinorVersion
+    this.#ranges = new UserRanges(authStore)
   }
 
   /**
@@ -148,18 +144,7 @@ export class Permissions {
   }
 
   #permittedTo(name: string): PermittedRanges {
-    const ordersEnds = this.#etcdMinorVersion() >= FIRST_ORDERING_ENDS
-    if (this.#changes !== this.#authStore.changes || this.#ordersEnds !== ordersEnds) {
-      this.#permitted.clear()
-      this.#ordersEnds = ordersEnds
-      this.#changes = this.#authStore.changes
-    }
-    let rights = this.#permitted.get(name)
-    if (rights === undefined) {
-      rights = permittedRanges(this.#authStore, name, ordersEnds)
-      this.#permitted.set(name, rights)
-    }
-    return rights
+    return this.#ranges.of(name, this.#etcdMinorVersion() >= FIRST_ORDERING_ENDS)
   }
 }
 
@@ -170,21 +155,6 @@ export const callerOf = (header: etcdserverpb.RequestHeader | undefined): Caller
     : { kind: 'user', name: header.username, authRevision: header.authRevision }
 
 const nameOf = (caller: Caller): string => (caller.kind === 'user' ? caller.name : '')
-
-type PermittedRanges = Readonly<Record<KeyAccess, KeyRangeUnion>>
-
-/** Returns the combined permissions of a user's roles; missing roles allow nothing. */
-function permittedRanges(authStore: AuthStore, name: string, ordersEnds: boolean): PermittedRanges {
-  const ranges: Record<KeyAccess, PermissionRange[]> = { read: [], write: [] }
-  for (const role of authStore.user(name)?.roles ?? []) {
-    for (const { permType, key, rangeEnd } of authStore.role(role)?.keyPermission ?? []) {
-      const range = toPermissionRange(key, rangeEnd)
-      if (permType === PermissionType.READ || permType === PermissionType.READWRITE) ranges.read.push(range)
-      if (permType === PermissionType.WRITE || permType === PermissionType.READWRITE) ranges.write.push(range)
-    }
-  }
-  return { read: new KeyRangeUnion(ranges.read, ordersEnds), write: new KeyRangeUnion(ranges.write, ordersEnds) }
-}
 
 class KeyCheck implements AccessVisitor {
   readonly #authStore: AuthStore
