@@ -20,7 +20,7 @@ import { readLimits } from './wiring/limits.js'
 import { openLogin } from './auth/login.js'
 import { MemberWiring, type Promotion } from './wiring/member.js'
 import { reportBudget } from './wiring/memory.js'
-import { memberHealth, startingHealth } from './ports/endpoints.js'
+import { httpAccessOptions, memberHealth, startingHealth } from './ports/endpoints.js'
 import { openPorts, serveHttp } from './ports/ports.js'
 import { Resources } from './resources.js'
 import { StartFailed } from './start-failed.js'
@@ -92,7 +92,7 @@ export class Server {
     const env = { ...this.#env, signal, fs: dataDir.fs }
     const ports = await openPorts(given, env, report, resources, this.#expiry)
     const monitoring = this.#monitoring()
-    serveHttp(ports.metrics, createMetricsHandler(monitoring), given, env)
+    serveHttp(ports.metrics, createMetricsHandler(monitoring, httpAccessOptions(given, env)), given, env)
     const early = { env, dataDir, ports, report, eventHistory, indexes, monitoring, resources }
     const { config, dial } = await findMembers(given, early)
     reportBudget(env)

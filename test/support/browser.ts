@@ -28,10 +28,13 @@ export class Browser {
     page.on('console', (message) => this.complaints.push(message.text()))
   }
 
-  static async start(): Promise<Browser> {
+  /** Each of `localNames` resolves to 127.0.0.1. */
+  static async start(localNames: readonly string[] = []): Promise<Browser> {
+    const rules = localNames.map((name) => `MAP ${name} 127.0.0.1`).join()
+    const flags = rules === '' ? FLAGS : [...FLAGS, `--host-resolver-rules=${rules}`, '--no-proxy-server']
     const chromium = await launch({
       executablePath: mustFindTool('chromium'),
-      args: process.getuid?.() === 0 ? [...FLAGS, '--no-sandbox'] : FLAGS,
+      args: process.getuid?.() === 0 ? [...flags, '--no-sandbox'] : flags,
       // Chromium ends when its pipe closes. Puppeteer's handlers of these signals would keep the test alive.
       pipe: true,
       handleSIGTERM: false,

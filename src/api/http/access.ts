@@ -1,24 +1,27 @@
-// Access checks for plain HTTP: the host whitelist, which prevents DNS rebinding, and CORS.
+// Access checks for HTTP on the client port: the host whitelist, foreign pages, and the headers of CORS.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Logger } from '../../env/index.js'
+import { type TrustedPages, isEncrypted, refusingForeignPages } from './foreign-pages.js'
 import { type HttpHandler, sendError } from './http-handler.js'
 
-export interface AccessOptions {
-  /** Allowed origins; `['*']` or empty allows all. */
-  readonly corsOrigins: readonly string[]
-  /** Allowed host names on plain connections; `['*']` or empty allows all. */
-  readonly hostWhitelist: readonly string[]
+export interface AccessOptions extends TrustedPages {
   readonly logger: Logger
 }
 
 /** Adds the checks and headers that come before every response of the client port. */
 export const withHostAndCorsChecks = (options: AccessOptions, respond: HttpHandler): HttpHandler => {
   const { corsOrigins, hostWhitelist, logger } = options
-  const anyOrigin = corsOrigins.length === 0 || corsOrigins.includes('*')
-  const origins = new Set(corsOrigins)
+  const anyOrigin = corsOrigins.includes('*')
   const anyHost = hostWhitelist.length === 0 || hostWhitelist.includes('*')
   const hosts = new Set(hostWhitelist)
+  const withCors: HttpHandler = (request, response) => {
+    const origin = anyOrigin ? '*' : request.headers.origin
+    if (origin !== undefined) allow(response, origin)
+    if (request.method === 'OPTIONS') response.writeHead(200, { 'Content-Length': 0 }).end()
+    else respond(request, response)
+  }
+  const guarded = refusingForeignPages(logger, withCors, options)
   return (request, response) => {
     if (!anyHost && !isEncrypted(request)) {
       const host = hostOf(request)
@@ -28,15 +31,7 @@ export const withHostAndCorsChecks = (options: AccessOptions, respond: HttpHandl
         return
       }
     }
-    const { origin } = request.headers
-    if (anyOrigin) allow(response, '*')
-    else if (origin !== undefined && origins.has(origin)) allow(response, origin)
-    if (request.method === 'OPTIONS') {
-      response.writeHead(200, { 'Content-Length': 0 })
-      response.end()
-      return
-    }
-    respond(request, response)
+    guarded(request, response)
   }
 }
 
@@ -45,9 +40,6 @@ const allow = (response: ServerResponse, origin: string): void => {
   response.setHeader('Access-Control-Allow-Origin', origin)
   response.setHeader('Access-Control-Allow-Headers', 'accept, content-type, authorization')
 }
-
-const isEncrypted = (request: IncomingMessage): boolean =>
-  'encrypted' in request.socket && request.socket.encrypted === true
 
 /** Returns the requested host without port. */
 const hostOf = (request: IncomingMessage): string => {

@@ -1,6 +1,7 @@
 import { gunzipSync } from 'node:zlib'
 import t from 'tap'
 import { silentLogger } from '../../env/index.js'
+import type { AccessOptions } from './access.js'
 import { type ClientHttpDeps, createClientHandler, createMetricsHandler } from './handlers.js'
 import type { HealthSource } from './health.js'
 import { MetricsRegistry } from '../../telemetry/metrics/metrics-registry.js'
@@ -31,6 +32,14 @@ class FakeHealth implements HealthSource {
   }
 }
 
+const ACCESS: AccessOptions = {
+  corsOrigins: ['*'],
+  hostWhitelist: ['*'],
+  clientUrls: () => [],
+  resolver: { addresses: async () => [] },
+  logger: silentLogger,
+}
+
 const depsWith = (health: HealthSource, changes: Partial<ClientHttpDeps> = {}): ClientHttpDeps => ({
   health,
   metrics: new MetricsRegistry(),
@@ -38,7 +47,7 @@ const depsWith = (health: HealthSource, changes: Partial<ClientHttpDeps> = {}): 
   eventHistory: () => ({ name: '<m1>', steps: [], waits: [] }),
   requestTimeoutMs: 7000,
   versions: { server: () => '3.7.1', cluster: () => '3.7.0', storage: () => undefined },
-  access: { corsOrigins: ['*'], hostWhitelist: ['*'], logger: silentLogger },
+  access: ACCESS,
   debugVars: () => ({
     commandLine: ['etcd', '--name=<x>'],
     fileDescriptorLimit: 20000,
@@ -279,13 +288,16 @@ t.test('no endpoint waits for the member beyond its timeout', async (t) => {
 })
 
 t.test('checks origins', async (t) => {
-  const access = { corsOrigins: ['http://a:1', 'http://b:2'], hostWhitelist: [], logger: silentLogger }
+  const access = { ...ACCESS, corsOrigins: ['http://a:1', 'http://b:2'] }
   const ask = await serve(t, createClientHandler(depsWith(new FakeHealth(), { access })))
   const known = await ask('GET', '/version', { Origin: 'http://b:2' })
   matches(t, known.headers, { ...CORS, 'access-control-allow-origin': 'http://b:2' })
-  for (const headers of [{ Origin: 'http://c:3' }, {}]) {
+  for (const [headers, status] of [
+    [{ Origin: 'http://c:3' }, 403],
+    [{}, 200],
+  ] as const) {
     const other = await ask('GET', '/version', headers)
-    t.equal(other.status, 200, 'still served')
+    t.equal(other.status, status)
     t.notOk('access-control-allow-origin' in other.headers)
   }
 })
@@ -293,7 +305,7 @@ t.test('checks origins', async (t) => {
 t.test('checks host names on plain connections', async (t) => {
   const warned: unknown[] = []
   const logger = { ...silentLogger, warn: (message: string, fields: unknown) => void warned.push([message, fields]) }
-  const access = { corsOrigins: ['*'], hostWhitelist: ['good', '::1'], logger }
+  const access = { ...ACCESS, hostWhitelist: ['good', '::1'], logger }
   const ask = await serve(t, createClientHandler(depsWith(new FakeHealth(), { access })))
   for (const host of ['good', 'good:2379', '[::1]:2379'])
     t.equal((await ask('GET', '/version', { Host: host })).status, 200, host)
@@ -332,7 +344,7 @@ t.test('the event history is JSON that no browser renders as HTML', async (t) =>
 
 t.test('metrics URLs serve only monitoring, to all hosts', async (t) => {
   const deps = depsWith(new FakeHealth())
-  const ask = await serve(t, createMetricsHandler(deps))
+  const ask = await serve(t, createMetricsHandler(deps, { ...ACCESS, hostWhitelist: ['good'] }))
   for (const path of ['/health', '/livez', '/readyz', '/readyz/non_learner', '/metrics', '/quorate/journal']) {
     const answer = await ask('GET', path, { Host: 'anything' })
     t.equal(answer.status, 200, path)
@@ -343,7 +355,7 @@ t.test('metrics URLs serve only monitoring, to all hosts', async (t) => {
 })
 
 t.test('/metrics counts itself, and is compressed on request', async (t) => {
-  const ask = await serve(t, createMetricsHandler(depsWith(new FakeHealth())))
+  const ask = await serve(t, createMetricsHandler(depsWith(new FakeHealth()), ACCESS))
   const plain = await ask('GET', '/metrics')
   t.equal(plain.headers['content-type'], 'text/plain; version=0.0.4; charset=utf-8; escaping=underscores')
   t.match(plain.body, /^promhttp_metric_handler_requests_in_flight 1$/m)

@@ -3,6 +3,7 @@
 import { BUILD } from '../../base/index.js'
 import type { Logger } from '../../env/index.js'
 import { type AccessOptions, withHostAndCorsChecks } from './access.js'
+import { refusingForeignPages } from './foreign-pages.js'
 import { type HealthSource, healthPaths } from './health.js'
 import { metricsPage } from './metrics-page.js'
 import { PROFILES_PATH } from './pprof-handler.js'
@@ -106,8 +107,9 @@ export const createClientHandler = (deps: ClientHttpDeps): HttpHandler => {
   }
 }
 
-/** Creates the listener for `--listen-metrics-urls`: monitoring only, open to every host and origin. */
-export const createMetricsHandler = (deps: MonitoringDeps): HttpHandler => route(monitoringPaths(deps), notFound)
+/** Creates the listener for `--listen-metrics-urls`: monitoring only, without the host whitelist. */
+export const createMetricsHandler = (deps: MonitoringDeps, access: AccessOptions): HttpHandler =>
+  refusingForeignPages(access.logger, route(monitoringPaths(deps), notFound), access)
 
 /**
  * Creates the HTTP handler for the client port of a member that is still starting. Monitoring paths are served. `held`

@@ -1,4 +1,5 @@
 export { type AccessOptions } from './access.js'
+export { refusingForeignPages } from './foreign-pages.js'
 export {
   type ClientHttpDeps,
   type MonitoringDeps,

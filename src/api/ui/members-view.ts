@@ -1,10 +1,11 @@
 // The table of members.
 
 import { type DomRow, DomRows, element, elementById, setText } from './dom.js'
+import { isReachable } from './gateway.js'
 import type { MemberView } from './members.js'
 import type { PageModel } from './page-model.js'
 import { unappliedEntryCount, isDown, leaderOf, nameOf, whyBehind } from './problems.js'
-import { NO_VALUE_TEXT, bytesText, countText, versionText } from './words.js'
+import { NO_VALUE_TEXT, bytesText, countText, listText, versionText } from './words.js'
 
 interface Shown {
   readonly member: MemberView
@@ -31,7 +32,24 @@ export class MembersView {
         ? ''
         : `${terms}${term === 0 ? 'C' : 'c'}ommitted up to index ${countText(committed)}${version}`,
     )
+    const advice = corsAdvice(model)
+    setText(elementById('unasked'), advice)
+    elementById('unasked').hidden = advice === ''
   }
+}
+
+/**
+ * Names the value for `--cors` if running members give no status, and may not know this page's address. The browser
+ * does not tell a page whether its request was refused or lost.
+ */
+function corsAdvice({ members, refused }: PageModel): string {
+  const { origin, protocol, hostname, port, href } = location
+  const urlsOf = ({ clientUrls }: MemberView): string[] => clientUrls.filter((url) => isReachable(url, href))
+  const silent = members.filter((member) => member.isLinked && !member.status && urlsOf(member).length > 0)
+  const isAtClientUrl = members.flatMap(urlsOf).some((url) => new URL(url).origin === origin)
+  if (refused !== undefined || silent.length === 0 || isAtClientUrl) return ''
+  const value = `${protocol}//${hostname}:${port || (protocol === 'https:' ? '443' : '80')}`
+  return `No details from ${listText(silent.map(nameOf))}. Open this page at a client URL, or start the members with --cors=${value}`
 }
 
 function makeRow(): DomRow<Shown> {

@@ -60,7 +60,8 @@ export const applyConfigFile = (
     settings.putChecked(flag, urls.value)
   }
   const origins = texts.get('cors')
-  if (origins !== undefined && origins !== '' && origins !== '*') {
+  if (origins === '*') settings.put('cors', ['*'])
+  else if (origins !== undefined && origins !== '') {
     const urls = parseUrlList(origins, true)
     if (!urls.ok) return exit(2, { stderr: `panic: new UniqueURLs should never fail: ${urls.error}\n` })
     settings.put('cors', urlTexts(urls.value))

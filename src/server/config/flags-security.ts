@@ -110,7 +110,7 @@ export const securityFlags = {
   'cipher-suites': row('list', '', WORKS, 'TLS 1.2 cipher suites by their Go names; all secure ones when empty.'),
   'tls-min-version': row('string', 'TLS1.2', WORKS, 'Lowest TLS version: TLS1.2 or TLS1.3.'),
   'tls-max-version': row('string', '', WORKS, 'Highest TLS version: TLS1.2 or TLS1.3; the newest when empty.'),
-  cors: row('origins', '*', WORKS, 'Origins that browsers may call from; * allows all.'),
+  cors: row('origins', '', WORKS, 'Origins of other web pages that may call this member; * allows all.'),
   'host-whitelist': row('set', '*', WORKS, 'Host names that plain HTTP requests may use; * allows all.'),
 } as const
 

@@ -81,7 +81,7 @@ const initialValue = (row: FlagRow): unknown => {
   return value.ok ? value.value : emptyValue(row.kind)
 }
 
-const emptyValue = (kind: FlagKind): unknown => (kind === 'urls' || kind === 'set' || kind === 'list' ? [] : undefined)
+const emptyValue = (kind: FlagKind): unknown => (['urls', 'origins', 'set', 'list'].includes(kind) ? [] : undefined)
 
 const parseValue = (row: FlagRow, text: string, current: unknown): ParseResult<unknown> => {
   switch (row.kind) {

@@ -164,7 +164,7 @@ export interface FlagOptions {
   readonly tlsMinVersion?: string | undefined
   /** Highest TLS version: TLS1.2 or TLS1.3; the newest when empty. */
   readonly tlsMaxVersion?: string | undefined
-  /** Origins that browsers may call from; * allows all. Default: `*`. */
+  /** Origins of other web pages that may call this member; * allows all. */
   readonly cors?: string | readonly string[] | undefined
   /** Host names that plain HTTP requests may use; * allows all. Default: `*`. */
   readonly hostWhitelist?: string | readonly string[] | undefined

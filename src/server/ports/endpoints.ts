@@ -1,7 +1,7 @@
 // Connects the HTTP endpoints to the running server.
 
 import { formatMs, hexId } from '../../base/index.js'
-import { SERVER_VERSION, type ServerConfig } from '../config/index.js'
+import { SERVER_VERSION, type ServerConfig, urlTexts } from '../config/index.js'
 import { type Clock, type Logger, MEMBER, type Status } from '../../env/index.js'
 import { memoryUsage, openFileLimit } from '../../host/index.js'
 import {
@@ -90,14 +90,14 @@ export function clientEndpoints(
   config: ServerConfig,
   member: Member,
   monitoring: MonitoringDeps,
-  logger: Logger,
+  env: AccessEnvironment,
   gateway: HttpPathHandler | undefined,
   chartHistory: ChartHistory,
 ): ClientHttpDeps {
   return {
     ...monitoring,
     versions: versionsOf(member, () => SERVER_VERSION),
-    access: httpAccessOptions(config, logger),
+    access: httpAccessOptions(config, env, member),
     debugVars: () => ({
       commandLine: process.argv,
       fileDescriptorLimit: openFileLimit() ?? 0,
@@ -112,14 +112,23 @@ export function clientEndpoints(
     }),
     gateway,
     statusPage: config.flags['enable-ui']
-      ? { logger, clientUrls: () => clientUrlsOf(member), chartHistory }
+      ? { logger: env.logger, clientUrls: () => clientUrlsOf(member), chartHistory }
       : undefined,
   }
 }
 
-export const httpAccessOptions = ({ flags }: ServerConfig, logger: Logger): AccessOptions => ({
+type AccessEnvironment = Pick<AccessOptions, 'logger' | 'resolver'>
+
+/** Without a `member`, only this server's own client URLs are known. */
+export const httpAccessOptions = (
+  { flags, advertiseClientUrls }: ServerConfig,
+  { logger, resolver }: AccessEnvironment,
+  member?: Member,
+): AccessOptions => ({
   corsOrigins: flags.cors,
   hostWhitelist: flags['host-whitelist'],
+  clientUrls: () => [...urlTexts(advertiseClientUrls), ...(member === undefined ? [] : clientUrlsOf(member))],
+  resolver,
   logger,
 })
 

@@ -71,7 +71,7 @@ export function serveWhileWaiting(
 ): void {
   const { hold, respond: http } = ports.dispatcher
   const held = findsClusterAutomatically(config) ? 'calls' : 'all'
-  ports.dispatcher.use(createWaitingHandler(monitoring, httpAccessOptions(config, env.logger), hold, held))
+  ports.dispatcher.use(createWaitingHandler(monitoring, httpAccessOptions(config, env), hold, held))
   ports.client.serve({ grpc: 'later', http: ports.http.listeners.length > 0 ? undefined : http })
   serveHttp(ports.http, http, config, env)
 }

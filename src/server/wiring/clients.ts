@@ -44,7 +44,7 @@ export async function serveClients(
   const gateway = createGateway(context, invoker, member)
   const chartHistory = recordFigures(context)
   const profiles = createProfiles(context)
-  const endpoints = clientEndpoints(config, member, monitoring, logger, gateway?.respond, chartHistory)
+  const endpoints = clientEndpoints(config, member, monitoring, env, gateway?.respond, chartHistory)
   const pages = createClientHandler({ ...endpoints, profiles: profiles?.respond })
   // Clients close before the member, so that their calls can still complete.
   resources.defer(async () => {

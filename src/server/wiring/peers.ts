@@ -2,6 +2,7 @@
 
 import type { ServerEnvironment } from '../environment.js'
 import { type MemberId, NO_MEMBER, type Origin, hexId, originText } from '../../base/index.js'
+import { refusingForeignPages } from '../../api/http/index.js'
 import { Invoker } from '../../api/invoker/index.js'
 import { SERVER_VERSION, type ServerConfig, urlTexts } from '../config/index.js'
 import {
@@ -236,9 +237,10 @@ export function createPeerServers(
   pages: RequestListener,
 ): PeerServers {
   const { clock } = env
-  const http: RequestListener = (request, response) => {
+  // `--cors` does not apply: a page that may call this port controls the cluster, without any login.
+  const http = refusingForeignPages(env.logger, (request, response) => {
     if (!tunnels.respond(request, response)) pages(request, response)
-  }
+  })
   const grpc = createGrpcServer({
     invoker: new Invoker({ services, clock, edge: createEdge(env), identify: () => MEMBER }),
     clock,

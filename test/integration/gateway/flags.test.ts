@@ -62,7 +62,7 @@ t.test('applies ports, hosts, origins and certificates', { skip: missingOpenssl 
     headers: { 'access-control-allow-origin': 'http://good.example:80' },
   })
   const other = await post(range, { key: 'YQ==' }, { headers: { Origin: 'http://other.example:80' } })
-  t.equal(other.status, 200)
+  t.equal(other.status, 403)
   t.notOk('access-control-allow-origin' in other.headers)
   t.equal((await post(range, {}, { headers: { Host: 'other.example' } })).status, 421)
   matches(t, await post(range, {}, { method: 'OPTIONS' }), { status: 200, body: '' })
@@ -70,7 +70,8 @@ t.test('applies ports, hosts, origins and certificates', { skip: missingOpenssl 
 
   const socket = range.replace('http:', 'ws:')
   t.equal(await offer(socket, { Host: 'other.example' }), 421)
-  t.equal(await offer(socket, { Origin: 'http://other.example:80' }), 101, 'as in etcd')
+  t.equal(await offer(socket, { Origin: 'http://other.example:80' }), 403)
+  t.equal(await offer(socket, { Origin: 'http://good.example' }), 101)
 
   const as = (name: string): object => ({
     ca: lab.read('ca.crt'),

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { createServer, type Server } from 'node:http'
 import { Archiver } from '../../../backup/archive/index.js'
 import type { ClientTls, Endpoints } from '../../../client/index.js'
-import { type Edge, createEdge } from '../../../env/index.js'
+import { type Logger, createEdge } from '../../../env/index.js'
 import { guardRequests } from '../../../net/index.js'
 import { splitHostPort } from '../../../server/config/index.js'
 import { watchKeyFile } from '../../../storage/encryption/index.js'
@@ -17,7 +17,7 @@ import {
   systemClock,
   withTcpProbes,
 } from '../../../host/index.js'
-import { metricsPage, type HttpHandler } from '../../../api/http/index.js'
+import { metricsPage, refusingForeignPages, type HttpHandler } from '../../../api/http/index.js'
 import { MetricsRegistry } from '../../../telemetry/metrics/index.js'
 import { CONNECTION_FLAGS, connectionFromFlags, openEndpoints, tlsFromFlags } from '../common/connection.js'
 import { ENCRYPTION_KEYS_FLAG } from '../common/encryption-keys.js'
@@ -85,12 +85,7 @@ export const run: Subcommand = {
       syncIntervalMs: durationAtLeast(flags, 'sync-interval', 0),
       leaseIntervalMs: durationAtLeast(flags, 'lease-interval', 200),
     })
-    const metricsServer = await serveMetrics(
-      flags,
-      metrics,
-      archiver,
-      createEdge({ clock: systemClock, logger, metrics }),
-    )
+    const metricsServer = await serveMetrics(flags, metrics, archiver, logger)
     await archiver.open().catch((error: unknown) => {
       metricsServer?.close()
       throw error
@@ -138,7 +133,7 @@ const serveMetrics = async (
   flags: FlagValues,
   metrics: MetricsRegistry,
   archiver: Archiver,
-  edge: Edge,
+  logger: Logger,
 ): Promise<Server | undefined> => {
   const address = flags.text('metrics-listen')
   if (address === '') return undefined
@@ -158,7 +153,8 @@ const serveMetrics = async (
       response.end(`${problems.join('\n') || 'ok'}\n`)
     } else response.writeHead(404).end('404 page not found\n')
   }
-  const server = createServer(guardRequests(edge, pages))
+  const edge = createEdge({ clock: systemClock, logger, metrics })
+  const server = createServer(guardRequests(edge, refusingForeignPages(logger, pages)))
   server.on('connection', (socket) => withTcpProbes(socket))
   await new Promise<void>((resolve, reject) => {
     server.once('error', reject)

@@ -21,7 +21,7 @@ import {
   systemClock as clock,
   systemResolver,
 } from '../../../host/index.js'
-import { type HttpHandler } from '../../../api/http/index.js'
+import { type HttpHandler, refusingForeignPages } from '../../../api/http/index.js'
 import { GrpcMetrics, MetricsRegistry, addProcessMetrics } from '../../../telemetry/metrics/index.js'
 import { errors } from '../../../proto/index.js'
 import { GrpcProxy, PROXY_LIMITS, type ProxyOptions, Upstream } from '../../grpc-proxy/index.js'
@@ -110,7 +110,8 @@ async function run(flags: FlagValues): Promise<void> {
       linkTo({ endpoint, url: urlOf(endpoint, tls !== undefined), tls: tls && selfCheckTls(tls) }),
     )
     self.links.use([bound.replace(/^(\[::\]|0\.0\.0\.0):/, '127.0.0.1:')])
-    const http = proxyHttpHandler({ upstream: proxy.upstream, metrics, memberTls: toMembers, self })
+    const pages = proxyHttpHandler({ upstream: proxy.upstream, metrics, memberTls: toMembers, self })
+    const http = refusingForeignPages(logger, pages)
     const observer = new GrpcMetrics(metrics, [], false)
     port.serve({
       http,
