@@ -34,7 +34,7 @@ export {
 export { opensslCiphers, cipherSuitesMatchKey } from './tls/cipher-suites.js'
 export { systemNameLookup } from './tls/client-names.js'
 export { type CertificateProfile, canIssue, issueCertificate } from './tls/issue.js'
-export { type PeerDialTls, peerRequestOptions, startPeerTls } from './tls/peer-tls.js'
+export { type PeerDialTls, peerRequestOptions, startPeerTls, withOpenConnections } from './tls/peer-tls.js'
 export { selfSignedPair } from './tls/self-signed.js'
 export { type TlsMaterial, logTlsReload, trustedCas, tlsFiles } from './tls/tls-files.js'
 export { RevocationFile } from './tls/revocation-file.js'

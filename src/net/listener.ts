@@ -13,6 +13,7 @@ import { type ListenSpec, addressText, hostsToBind, isWildcard } from './address
 import { guardEvents, guardSocket } from './guards.js'
 import { alternativeNames } from './tls/client-names.js'
 import { acceptFailure } from './tls/handshake-text.js'
+import { OpenConnections } from './tls/open-connections.js'
 import { remoteAddressText } from './remote.js'
 import { ConnectionSetupQueue } from './set-up-queue.js'
 import { protocolOf } from './sniff.js'
@@ -93,6 +94,8 @@ export class Listener {
   #trusted: TrustedCas | undefined
   /** The CAs with which each connection began its handshake. The CA file may be replaced before the handshake ends. */
   readonly #trustedBy = new WeakMap<Socket, TrustedCas | undefined>()
+  /** Connections with a verified certificate; undefined if none is required. */
+  readonly #verified: OpenConnections | undefined
   #servers: ProtocolServers | undefined
   #address: string
   #closing: Promise<void> | undefined
@@ -102,6 +105,10 @@ export class Listener {
     this.#edge = options.edge ?? NO_EDGE
     this.#setupQueue = new ConnectionSetupQueue(options.clock)
     invariant(!options.spec.secure || options.tls !== undefined, 'a secure listener has TLS settings')
+    const { tls, clock, logger } = options
+    this.#verified = tls?.requireClientCert
+      ? new OpenConnections({ cas: tls.clientCas, revoked: tls.revoked, clock, logger })
+      : undefined
     this.#address = addressText(options.spec.address)
     this.#server = (options.sockets ?? systemSockets).createServer(
       // Half-open connections are valid in HTTP/1; the other protocols disable them when they take over a socket.
@@ -362,9 +369,7 @@ export class Listener {
       if (!settings.requireClientCert) return this.#sniff(socket, true)
       const cas = this.#trustedBy.get(underneath(socket)) ?? this.#trusted!
       if (needsAsyncCertCheck(settings)) return this.#sniffUnlessRefused(socket, cas, settings)
-      const refusal = checkClientCert(socket, cas, settings)
-      if (refusal === undefined) this.#sniff(socket, true)
-      else this.#reject(socket, refusal)
+      this.#admitUnless(checkClientCert(socket, cas, settings), socket, cas, undefined)
     })
     return server
   }
@@ -373,13 +378,24 @@ export class Listener {
   #sniffUnlessRefused(socket: tls.TLSSocket, cas: TrustedCas, settings: TlsSettings): void {
     const timer = this.#options.clock.after(HANDSHAKE_TIMEOUT_MS, () => this.#reject(socket, 'i/o timeout'))
     socket.once('close', () => timer.cancel())
+    // Read before the check, so that a list which changes during it is applied afterwards.
+    const serials = settings.revoked?.lastGood
     const judged = checkClientCertAsync(socket, cas, settings).then((refusal) => {
       timer.cancel()
-      if (socket.destroyed) return
-      if (refusal === undefined) this.#sniff(socket, true)
-      else this.#reject(socket, refusal)
+      if (!socket.destroyed) this.#admitUnless(refusal, socket, cas, serials)
     })
     judged.catch((error: unknown) => this.#contain(socket, error))
+  }
+
+  #admitUnless(
+    refusal: string | undefined,
+    socket: tls.TLSSocket,
+    cas: TrustedCas,
+    serials: ReadonlySet<string> | undefined,
+  ): void {
+    if (refusal !== undefined) return this.#reject(socket, refusal)
+    this.#verified?.add(socket, cas, serials)
+    this.#sniff(socket, true)
   }
 
   #contain(socket: Socket, error: unknown): void {

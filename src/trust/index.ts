@@ -7,6 +7,7 @@ export {
   clientCasOf,
   clientCertificateError,
   connectTrusted,
+  openCertificateError,
   serverCertificateError,
   deferredVerifyContext,
   deferredVerifyOptions,

@@ -56,20 +56,27 @@ export class SentChainChecker {
   /** LRU caches of accepted chains and of rejections. Both are keyed by a hash of the linked chain. */
   readonly #admitted = new Map<string, Chain>()
   readonly #refused = new Map<string, Refused>()
+  /** The chains that Node.js has removed from their connections, for a later check of the open connection. */
+  readonly #taken = new WeakMap<Connection, Chain>()
   #roomBytes: number
 
   constructor(lostBytesMax: number) {
     this.#roomBytes = lostBytesMax
   }
 
-  /** Returns undefined if `verifier` admits the chain. Call it once for a connection that has a certificate. */
-  refusalOf(socket: Connection, verifier: ChainVerifier): string | undefined {
+  /**
+   * Returns undefined if `verifier` admits the chain of a connection that has a certificate. `context` has the CAs with
+   * which the connection began its handshake.
+   */
+  refusalOf(socket: Connection, verifier: ChainVerifier, context = verifier.cas): string | undefined {
     const { cas, nowMs } = verifier
+    const taken = this.#taken.get(socket)
+    if (taken !== undefined) return verifier.refusalOf(taken, true)
     const leaf = new X509Certificate(socket.getPeerCertificate().raw)
     const ofLeaf = verifier.leafRefusal(leaf)
     if (ofLeaf !== undefined) return ofLeaf
     // Leaves out trusted CAs, which Node.js adds to the linked chain even if the other side did not send them.
-    const linked = [leaf, ...linkedIssuers(socket, cas).filter((one) => !cas.has(one))]
+    const linked = [leaf, ...linkedIssuers(socket, context).filter((one) => !context.has(one))]
     const settled = verifier.settle(linked)
     if (settled !== undefined) return settled.refusal
 
@@ -105,7 +112,10 @@ export class SentChainChecker {
     }
     const sent = [...found]
     // Detects the leak: affected Node.js versions remove the issuers from the connection, so a second read has none.
-    const isLost = sent.length > 1 && socket.getPeerX509Certificate()?.issuerCertificate === undefined
+    // From a dialed connection they remove the leaf too.
+    const again = socket.getPeerX509Certificate()
+    const isLost = sent.length > 1 && again?.issuerCertificate === undefined
+    if (isLost || again === undefined) this.#taken.set(socket, sent)
     if (isLost) for (const { raw } of sent.slice(1)) this.#roomBytes -= DECODED_BYTES + 2 * raw.length
     return { sent, isLost }
   }

@@ -20,12 +20,16 @@ import { type Chain, type ChainVerifier, SentChainChecker } from './sent-chains.
 import { systemCas } from './system-cas.js'
 import { type RuleViolation, TrustedCas } from './verify.js'
 
-/** Options of `tls.connect`, with two of our own. */
+/** Options of `tls.connect`, with some of our own. */
 export interface ServerVerifyOptions extends ConnectionOptions {
   /** A second host name that the certificate may have instead of the server's name. */
   readonly otherName?: string | undefined
   /** An additional check, which runs after the certificate has been verified. */
   readonly checkCertificate?: (certificate: PeerCertificate) => Error | undefined
+  /** Serial numbers of revoked certificates. */
+  readonly revoked?: ReadonlySet<string> | undefined
+  /** Called when the server has passed all checks, with the CAs that verified it. */
+  readonly onVerified?: (socket: TLSSocket, cas: TrustedCas) => void
 }
 
 const UNVERIFIED = 'tls: failed to verify certificate: '
@@ -79,13 +83,34 @@ export function clientCertificateError(
     if (!isVerified || revoked !== undefined) {
       const nowMs = Date.now()
       const verifier = isVerified
-        ? afterOpenssl(cas, nowMs, revoked)
+        ? afterVerification(cas, revoked, { nowMs })
         : goRulesVerifier(cas, { usage: 'client', hosts: [], nowMs }, revoked)
       const refusal = chains.refusalOf(socket, verifier)
       if (refusal !== undefined) return refusal
     }
     socket.authorized = true
     return undefined
+  } catch (error) {
+    return UNVERIFIED + asError(error).message
+  }
+}
+
+export interface CurrentTrust {
+  /** The CAs with which the connection began its handshake. */
+  readonly context: TrustedCas
+  readonly cas: TrustedCas
+  /** Whether `cas` lacks one of the CAs that the connection has last passed. */
+  readonly hasLostCa: boolean
+  readonly revoked: ReadonlySet<string> | undefined
+}
+
+/**
+ * Checks the other side of a verified connection again. Returns the reason if it has sent a revoked certificate, or if
+ * its signatures no longer lead to a trusted CA. Dates do not count. Never throws.
+ */
+export function openCertificateError(socket: TLSSocket, trust: CurrentTrust): string | undefined {
+  try {
+    return chains.refusalOf(socket, afterVerification(trust.cas, trust.revoked, trust), trust.context)
   } catch (error) {
     return UNVERIFIED + asError(error).message
   }
@@ -111,13 +136,17 @@ export const goRulesVerifier = (
 })
 
 /**
- * Looks for revoked certificates in a chain that OpenSSL has verified. A client could hide a revoked intermediate
+ * Looks for revoked certificates in a chain that was verified already. A client could hide a revoked intermediate
  * behind another certificate with the same name, so a partial chain suffices only if its signatures lead to a trusted
- * CA.
+ * CA. With `hasLostCa`, those of the whole chain must do so too. Without `nowMs`, dates do not count.
  */
-const afterOpenssl = (cas: TrustedCas, nowMs: number, revoked: ReadonlySet<string> | undefined): ChainVerifier => ({
+const afterVerification = (
+  cas: TrustedCas,
+  revoked: ReadonlySet<string> | undefined,
+  { nowMs, hasLostCa = false }: { readonly nowMs?: number; readonly hasLostCa?: boolean },
+): ChainVerifier => ({
   cas,
-  nowMs,
+  nowMs: nowMs ?? Date.now(),
   leafRefusal: () => undefined,
   settle: (sent) => {
     const refusal = revocationIn(sent, revoked)
@@ -126,7 +155,8 @@ const afterOpenssl = (cas: TrustedCas, nowMs: number, revoked: ReadonlySet<strin
     return revocationIn(cas.anchors, revoked) === undefined && cas.hasSignedPath(sent, nowMs) ? { refusal } : undefined
   },
   refusalOf: (sent, isExact) =>
-    revocationIn(sent, revoked) ?? (isExact || cas.hasSignedPath(sent, nowMs) ? undefined : UNVERIFIED + UNKNOWN_CA),
+    revocationIn(sent, revoked) ??
+    ((isExact && !hasLostCa) || cas.hasSignedPath(sent, nowMs) ? undefined : UNVERIFIED + UNKNOWN_CA),
 })
 
 const textOf = (refusal: RuleViolation | undefined): string | undefined => refusal && UNVERIFIED + refusal.text
@@ -179,22 +209,27 @@ export class CertificateRefused extends Error {
  * Verifies a server after a handshake with `deferredVerifyOptions(options)`. Call it before sending data. Never throws.
  */
 export function serverCertificateError(socket: TLSSocket, options: ServerVerifyOptions): Error | undefined {
-  const { ca, servername, host, otherName, rejectUnauthorized, checkCertificate } = options
+  const { ca, servername, host, otherName, rejectUnauthorized, checkCertificate, revoked, onVerified } = options
   if (rejectUnauthorized === false) return undefined
   try {
     const certificate = socket.getPeerCertificate()
     if (!hasCertificate(certificate)) return new Error("tls: server didn't provide a certificate")
     const name = (servername || host || 'localhost').replace(/%.*$/, '')
     const hosts = otherName === undefined ? [name] : [name, otherName]
+    const trusted = (): TrustedCas => (ca === undefined ? systemCas().all : casOf([ca].flat()))
     if (!(socket.authorized && hosts.some((one) => checkServerIdentity(one, certificate) === undefined))) {
-      const cas = ca === undefined ? systemCas().all : casOf([ca].flat())
       let last: RuleViolation | undefined
       const purpose = { usage: 'server', hosts, nowMs: Date.now() } as const
-      const verifier = goRulesVerifier(cas, purpose, undefined, (violation) => textOf((last = violation)))
+      const verifier = goRulesVerifier(trusted(), purpose, revoked, (violation) => textOf((last = violation)))
       const refusal = chains.refusalOf(socket, verifier)
       if (refusal !== undefined) return new CertificateRefused(refusal, last?.outOfDate)
+    } else if (revoked !== undefined) {
+      const refusal = chains.refusalOf(socket, afterVerification(trusted(), revoked, { nowMs: Date.now() }))
+      if (refusal !== undefined) return new CertificateRefused(refusal, undefined)
     }
-    return checkCertificate?.(certificate)
+    const refusal = checkCertificate?.(certificate)
+    if (refusal === undefined) onVerified?.(socket, trusted())
+    return refusal
   } catch (error) {
     return asError(error)
   }

@@ -69,6 +69,8 @@ export class TrustedCas {
   #anchors: readonly X509Certificate[] | undefined
   #acyclic: { readonly pems: string[] | undefined } | undefined
   #digest: string | undefined
+  /** The last result of `includes`, which is asked once for each open connection. */
+  #compared: { readonly digest: string; readonly isIncluded: boolean } | undefined
 
   constructor(pems: readonly (string | Buffer)[]) {
     this.#pems = pems
@@ -85,6 +87,14 @@ export class TrustedCas {
 
   has({ raw }: X509Certificate): boolean {
     return this.anchors.some((anchor) => anchor.raw.equals(raw))
+  }
+
+  /** Tells whether every CA of `other` is among these. */
+  includes(other: TrustedCas): boolean {
+    if (other.digest === this.digest) return true
+    if (this.#compared?.digest !== other.digest)
+      this.#compared = { digest: other.digest, isIncluded: other.anchors.every((anchor) => this.has(anchor)) }
+    return this.#compared.isIncluded
   }
 
   /** Tells whether CAs may have signed each other in a cycle, so that following their issuers would never end. */
@@ -134,10 +144,13 @@ export class TrustedCas {
     return pathRefusal([leaf], purpose, this.has(leaf))
   }
 
-  /** Tells whether signatures lead from the leaf to an anchor through unexpired certificates. Applies no other rule. */
-  hasSignedPath(sent: readonly X509Certificate[], nowMs: number): boolean {
+  /**
+   * Tells whether signatures lead from the leaf to an anchor, through certificates that are valid at `nowMs` if that is
+   * given. Applies no other rule.
+   */
+  hasSignedPath(sent: readonly X509Certificate[], nowMs?: number): boolean {
     const isCurrent = (one: X509Certificate): boolean =>
-      Date.parse(one.validFrom) <= nowMs && nowMs <= Date.parse(one.validTo)
+      nowMs === undefined || (Date.parse(one.validFrom) <= nowMs && nowMs <= Date.parse(one.validTo))
     for (const path of this.#paths(sent)) if (!('rule' in path) && path.every(isCurrent)) return true
     return false
   }

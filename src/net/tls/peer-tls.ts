@@ -2,16 +2,18 @@
 
 import type { RequestOptions } from 'node:https'
 import { type Socket, isIP } from 'node:net'
-import type { PeerCertificate, SecureVersion } from 'node:tls'
-import { connectTrusted } from '../../trust/index.js'
-import type { TlsMaterial } from './tls-files.js'
+import type { PeerCertificate, SecureVersion, TLSSocket } from 'node:tls'
+import { type TrustedCas, connectTrusted } from '../../trust/index.js'
+import { OpenConnections, type OpenConnectionsOptions } from './open-connections.js'
+import type { RevocationFile } from './revocation-file.js'
+import type { ReloadedFile, TlsMaterial } from './tls-files.js'
 import { type AllowedNames, CERT_REJECTED_TEXT, restrictsCertNames, hasAllowedName } from './tls-settings.js'
 
 export interface PeerDialTls extends AllowedNames {
   /** Returns the certificate and key to present, for each connection. Undefined presents none. */
   readonly material: (() => TlsMaterial) | undefined
   /** Returns the CAs (PEM) that verify the peer's certificate, for each connection. Undefined uses the system's. */
-  readonly cas: (() => readonly string[]) | undefined
+  readonly cas: ReloadedFile<readonly string[]> | undefined
   /** Verifies the peer's certificate. Off for generated certificates, which are self-signed. */
   readonly verifyServer: boolean
   /** Name that the peer's certificate must contain. Default: the host of its URL. */
@@ -22,7 +24,19 @@ export interface PeerDialTls extends AllowedNames {
   readonly maxVersion: SecureVersion
   /** Cipher list for OpenSSL. */
   readonly ciphers: string
+  readonly revoked?: RevocationFile | undefined
+  readonly connections?: OpenConnections
 }
+
+/**
+ * Returns settings whose connections are closed when the peer's CA is removed, or its certificate is on the list
+ * `revoked`. Differs: etcd also dials a peer with a revoked certificate, and sends it entries and snapshots.
+ */
+export const withOpenConnections = (tls: PeerDialTls, parts: Omit<OpenConnectionsOptions, 'cas'>): PeerDialTls => ({
+  ...tls,
+  revoked: parts.revoked,
+  connections: new OpenConnections({ ...parts, cas: tls.cas }),
+})
 
 /** Runs the client's TLS handshake for HTTP/2 on a connected socket, with the current certificate, key and CA files. */
 export const startPeerTls = (socket: Socket, settings: PeerDialTls, host: string): Promise<Socket> =>
@@ -67,10 +81,17 @@ const contextOf = ({ material, cas, minVersion, maxVersion, ciphers }: PeerDialT
   }
 }
 
-const checks = (settings: PeerDialTls) => ({
-  // As in etcd, a list of allowed names forces verification: an unverified certificate could claim any name.
-  rejectUnauthorized: settings.verifyServer || restrictsCertNames(settings),
-  otherName: settings.otherName,
-  checkCertificate: (certificate: PeerCertificate): Error | undefined =>
-    hasAllowedName(certificate, settings) ? undefined : new Error(CERT_REJECTED_TEXT),
-})
+function checks(settings: PeerDialTls) {
+  const { connections } = settings
+  // A list that cannot be read must not cut this member off from the others, so the last good one stays in force.
+  const revoked = settings.revoked?.serialsNow() ?? settings.revoked?.lastGood
+  return {
+    // As in etcd, a list of allowed names forces verification: an unverified certificate could claim any name.
+    rejectUnauthorized: settings.verifyServer || restrictsCertNames(settings),
+    otherName: settings.otherName,
+    checkCertificate: (certificate: PeerCertificate): Error | undefined =>
+      hasAllowedName(certificate, settings) ? undefined : new Error(CERT_REJECTED_TEXT),
+    revoked,
+    ...(connections && { onVerified: (socket: TLSSocket, cas: TrustedCas) => connections.add(socket, cas, revoked) }),
+  }
+}

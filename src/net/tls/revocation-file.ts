@@ -40,6 +40,7 @@ function* serialsOfFile(bytes: Buffer): Generator<string, void> {
 export class RevocationFile {
   readonly path: string
   #version: Version | undefined
+  #lastGood: ReadonlySet<string> | undefined
 
   constructor(path: string) {
     this.path = path
@@ -56,6 +57,16 @@ export class RevocationFile {
       if (version.error !== undefined) throw version.error
       if (version === this.#version) return version.serials
     }
+  }
+
+  /** Serial numbers of the last version that was decoded completely. */
+  get lastGood(): ReadonlySet<string> | undefined {
+    return this.#lastGood
+  }
+
+  /** Like `serials`, without waiting. Returns undefined while the file cannot be used, or is still being decoded. */
+  serialsNow(): ReadonlySet<string> | undefined {
+    return this.problem() === undefined && this.#version?.serials === this.#lastGood ? this.#lastGood : undefined
   }
 
   /**
@@ -92,6 +103,7 @@ export class RevocationFile {
         await nextTurn()
         if (version !== this.#version) return
       }
+      this.#lastGood = version.serials
     } catch (error) {
       version.serials.clear()
       version.error = error instanceof MalformedDer ? new Error(MALFORMED, { cause: error }) : asError(error)

@@ -24,6 +24,13 @@ export interface TlsMaterial {
   readonly key: Uint8Array
 }
 
+/** Returns the parsed content of files: the same object until they change and are valid. */
+export interface ReloadedFile<T> {
+  (): T
+  /** Tells whether the last result was the content of the files. It is an older one while they cannot be used. */
+  readonly isCurrent?: () => boolean
+}
+
 type TlsLogger = Pick<Logger, 'info' | 'warn'>
 
 /** Logs that TLS files were reloaded or, with `error`, that the new ones are invalid and the old ones stay in use. */
@@ -47,7 +54,7 @@ export const tlsFiles = (certFile: string, keyFile: string, logger: TlsLogger = 
  * empty list trusts no client.
  * @throws with Go's text
  */
-export const trustedCas = (path: string, logger: TlsLogger = silentLogger): (() => readonly string[]) =>
+export const trustedCas = (path: string, logger: TlsLogger = silentLogger): ReloadedFile<readonly string[]> =>
   lastGood([path], logger, ([bytes], isReload) => {
     const file = pemFileOf(path, bytes!, logger, isReload)
     for (const { line, type } of file.blocks.filter((block) => !isCertificate(block)))
@@ -71,13 +78,14 @@ function lastGood<T>(
   paths: readonly string[],
   logger: TlsLogger,
   parse: (contents: readonly Buffer[], isReload: boolean) => T,
-): () => T {
+): ReloadedFile<T> {
   const look = (): string => paths.map(fileStamp).join(' ')
   const read = (): Buffer[] => paths.map((path) => readOperatorFileSync(path))
   let parsedStamp = look()
   let value = parse(read(), false)
+  let goodStamp = parsedStamp
   let failure = ''
-  return () => {
+  const get = (): T => {
     try {
       const stamp = look()
       const contents = stamp === parsedStamp ? undefined : read()
@@ -85,6 +93,7 @@ function lastGood<T>(
       if (contents === undefined) return value
       parsedStamp = stamp
       value = parse(contents, true)
+      goodStamp = stamp
       logTlsReload(logger, paths)
     } catch (error) {
       if (String(error) !== failure) logTlsReload(logger, paths, asError(error))
@@ -92,6 +101,7 @@ function lastGood<T>(
     }
     return value
   }
+  return Object.assign(get, { isCurrent: () => failure === '' && goodStamp === parsedStamp })
 }
 
 interface PemFile extends Pem {

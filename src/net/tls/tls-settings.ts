@@ -7,7 +7,7 @@ import { type TrustedCas, clientCertificateError, matchesHost } from '../../trus
 import { type NameLookup, addressRefusal, alternativeNames } from './client-names.js'
 import { remoteAddressText } from '../remote.js'
 import type { RevocationFile } from './revocation-file.js'
-import type { TlsMaterial } from './tls-files.js'
+import type { ReloadedFile, TlsMaterial } from './tls-files.js'
 
 /** If one of the lists is not empty, the certificate of the other side must have one of its names. */
 export interface AllowedNames {
@@ -19,7 +19,7 @@ export interface TlsSettings extends AllowedNames {
   /** Returns the certificate and key, for each connection: the same object until valid new files appear. */
   readonly material: () => TlsMaterial
   /** Returns the CAs (PEM) that verify client certificates, like `material`. Undefined uses the system's. */
-  readonly clientCas: (() => readonly string[]) | undefined
+  readonly clientCas: ReloadedFile<readonly string[]> | undefined
   /** Set with `--client-cert-auth` or `--trusted-ca-file`. */
   readonly requireClientCert: boolean
   readonly minVersion: SecureVersion

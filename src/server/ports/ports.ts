@@ -14,6 +14,7 @@ import {
   type TlsSettings,
   createGrpcServer,
   listenSpecs,
+  withOpenConnections,
 } from '../../net/index.js'
 import type { CertificateExpiry } from './certificate-expiry.js'
 import { refusalCounter } from '../client-room.js'
@@ -97,7 +98,7 @@ export async function openPorts(
     // Registered last, so that it closes first. Otherwise the closing ports would wait for the requests that it has
     // queued.
     dispatcher: resources.use(new ClientHttpDispatcher(env.clock)),
-    dial: peerTls.dial,
+    dial: withOpenConnections(peerTls.dial, { revoked: peerTls.listen?.revoked, clock, logger }),
   }
 }
 

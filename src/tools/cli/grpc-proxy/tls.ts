@@ -1,4 +1,4 @@
-// TLS of the proxy, toward clients and toward members. Replaced files take effect for new connections.
+// TLS of the proxy, toward clients and toward members. Replaced files take effect without a restart.
 
 import { X509Certificate } from 'node:crypto'
 import { join } from 'node:path'
@@ -16,6 +16,7 @@ import {
   warnOfWeakKeys,
   selfSignedPair,
   tlsFiles,
+  withOpenConnections,
 } from '../../../net/index.js'
 import type { FlagValues } from '../common/flags.js'
 
@@ -63,7 +64,7 @@ export function memberTls(flags: FlagValues, logger: Logger): MemberTls {
   // Load the certificate now, so that one with a common name fails the start, and not the first connection.
   pair?.()
   return {
-    settings: dialing(pair, cas, !skipVerify),
+    settings: withOpenConnections(dialing(pair, cas, !skipVerify), { revoked: undefined, clock: systemClock, logger }),
     isWanted: caFile + certFile + keyFile !== '' || skipVerify,
   }
 }
@@ -92,7 +93,7 @@ function pairOf(certFile: string, keyFile: string, logger: Logger): () => TlsMat
   return pair
 }
 
-function casOf(caFile: string, logger: Logger): () => readonly string[] {
+function casOf(caFile: string, logger: Logger): ReturnType<typeof trustedCas> {
   const cas = trustedCas(caFile, logger)
   warnOfWeakKeys(logger, caFile, cas())
   return cas
