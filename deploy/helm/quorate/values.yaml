@@ -1,4 +1,5 @@
 # Values of the chart. Where Bitnami's chart for etcd has a value for the same thing, it has the same name here.
+# A value that asks for protection is refused without the one that turns it on, such as rootPassword without create.
 
 # Members. At most 7; an even number tolerates no more failures than the one below it, except 2 with a witness.
 replicaCount: 3
@@ -50,17 +51,17 @@ auth:
     type: simple # or jwt, which needs a key
     privateKey: { existingSecret: '', filename: jwt-token.pem }
     signMethod: RS256
-    ttl: 10m
+    ttl: 10m # of jwt
   # The client port.
   client:
     secureTransport: false
-    enableAuthentication: false # only clients with a certificate
+    enableAuthentication: false # only clients with a certificate; needs secureTransport
     # A secret with the members' certificate, its key and the CA. By default the chart or cert-manager creates it.
     existingSecret: ''
     certFilename: tls.crt
     certKeyFilename: tls.key
     caFilename: ca.crt
-  # The peer port. Choose before the first start: a running cluster keeps its addresses.
+  # The peer port; TLS admits only members. Choose before the first start: a running cluster keeps its addresses.
   peer:
     secureTransport: false
     existingSecret: ''
@@ -112,7 +113,9 @@ service:
 
 # Lets only members reach the peer port. The metrics port stays open, and egress is not restricted.
 networkPolicy:
-  enabled: false
+  # With authentication and without auth.peer.secureTransport you must choose true or false: the peer port has no login.
+  # Policies add up, so this one opens the client and metrics ports where yours deny them.
+  enabled: null # no policy
   allowExternal: true # false: only pods with the label NAME-client: "true" and those below reach the client port
   ingressNSMatchLabels: {} # namespaces with clients
   ingressNSPodMatchLabels: {} # pods in those namespaces; default: all

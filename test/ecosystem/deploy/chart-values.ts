@@ -86,3 +86,7 @@ export const VALUES: Readonly<Record<string, object>> = {
     restore: { from: 's3://backups/other' },
   },
 }
+
+/** Whether the values ask for a password. Those here that do also have TLS on both ports. */
+export const hasAccounts = (values: { readonly auth?: { readonly rbac?: object } }): boolean =>
+  values.auth?.rbac !== undefined

@@ -8,7 +8,7 @@ import { containing, matches } from '#support/match.js'
 import { missing, repositoryRoot } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 import { example } from '../../docs/examples.js'
-import { VALUES } from './chart-values.js'
+import { VALUES, hasAccounts } from './chart-values.js'
 import { CHART, type HelmResult, helm, writeParentChart } from './helm.js'
 import { type Manifest, checkMembers, parseManifests } from './manifests.js'
 
@@ -32,7 +32,7 @@ t.test('deploy/kubernetes/statefulset.yaml is what the chart renders', { skip },
 
 for (const [name, values] of Object.entries(VALUES)) {
   t.test(`renders ${name}`, { skip }, (t) => {
-    const flags = 'certManager' in values ? [] : [GIVEN_SECRETS]
+    const flags = hasAccounts(values) ? [GIVEN_SECRETS] : []
     const lint = helm(['lint', '--strict', '--kube-version=1.34.0', CHART, ...flags], values)
     t.equal(lint.code, 0, lint.stdout + lint.stderr)
     const { code, stdout, stderr } = template(values, ...flags)
@@ -283,7 +283,6 @@ t.test('refuses invalid values and names them', { skip }, (t) => {
     'replicas=3': "at '': additional properties 'replicas' not allowed",
     'replicaCount=three': "at '/replicaCount': got string, want integer",
     'replicaCount=8': "at '/replicaCount': maximum: got 8, want 7",
-    'auth.rbac.enabled=true': "at '/auth/rbac': additional properties 'enabled' not allowed",
     'certManager.enabled=true': "at '/certManager/issuerRef/name': minLength: got 0, want 1",
     'backup.to=/mnt': "at '/backup/to': '/mnt' does not match pattern '^(s3://.+)?$'",
     'witness.url=https://bucket': "at '/witness/url'",
@@ -291,8 +290,9 @@ t.test('refuses invalid values and names them', { skip }, (t) => {
     'backup.to=s3://a,restore.toTime=2026-01-31T18:00:00': "at '/restore/toTime'",
     'restore.toTime=2026-01-31T18:00:00Z': 'restore.toTime needs',
     'auth.token.type=jwt': 'needs auth.token.privateKey.existingSecret',
-    'auth.rbac.create=true': 'would generate another password each time',
-    'auth.rbac.create=true,auth.rbac.generatePassword=true': 'would generate another password each time',
+    'auth.rbac.create=true,networkPolicy.enabled=true': 'would generate another password each time',
+    'auth.rbac.create=true,auth.rbac.generatePassword=true,networkPolicy.enabled=true':
+      'would generate another password each time',
     'auth.peer.secureTransport=true': 'would generate another CA each time',
     'extraArgs={--data-dir=/tmp}': 'extraArgs must not set --data-dir',
     'extraArgs={--force-new-cluster}': 'use forceNewClusterFrom',
@@ -313,20 +313,12 @@ t.test('refuses invalid values and names them', { skip }, (t) => {
   t.end()
 })
 
-t.test('the notes warn of values that protect nothing, and of a leftover restore.from', { skip }, (t) => {
+t.test('the notes warn of a leftover restore.from', { skip }, (t) => {
   const warnedOf = (values: string): string[] => {
     const { code, stdout, stderr } = helm(['install', 'etcd', CHART, '--dry-run=client', `--set=${values}`])
     t.equal(code, 0, stderr)
     return stdout.match(/(?<=^WARNING: )\S+/gm) ?? []
   }
-  const switches = ['auth.client.enableAuthentication', 'certManager.enabled']
-  const texts = ['auth.rbac.rootPassword', ...['rbac', 'client', 'peer'].map((name) => `auth.${name}.existingSecret`)]
-  const all = [
-    ...switches.map((name) => `${name}=true`),
-    ...[...texts, 'certManager.issuerRef.name'].map((name) => `${name}=given`),
-  ].join()
-  t.same(warnedOf(all).sort(), [...switches, ...texts].sort())
-  t.same(warnedOf(`${all},auth.rbac.create=true,auth.client.secureTransport=true,auth.peer.secureTransport=true`), [])
   t.same(warnedOf('backup.to=s3://b/new,restore.from=s3://b/old'), ['restore.from'])
   for (const restore of ['from=', 'from=s3://b/new/', 'from=s3://b/old,restore.enabled=false'])
     t.same(warnedOf(`backup.to=s3://b/new,restore.${restore}`), [], restore)
@@ -336,10 +328,12 @@ t.test('the notes warn of values that protect nothing, and of a leftover restore
 t.test('values.schema.json knows every value of values.yaml, and no other', (t) => {
   interface Schema {
     readonly properties?: Readonly<Record<string, Schema>>
+    /** Marks a value of Bitnami's chart, which the templates refuse. */
+    readonly $ref?: string
   }
   const namesOf = (values: unknown, schema: Schema | undefined, path = ''): string[] =>
     schema?.properties === undefined
-      ? [path]
+      ? [path].filter(() => schema?.$ref === undefined)
       : Object.entries(schema.properties).flatMap(([name, inner]) =>
           namesOf((values as Record<string, unknown> | undefined)?.[name], inner, `${path}.${name}`),
         )

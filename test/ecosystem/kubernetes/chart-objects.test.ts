@@ -6,7 +6,7 @@
 import t from 'tap'
 import { parseAllDocuments } from 'yaml'
 import { CertificateLab } from '#support/net/tls/certificates.js'
-import { VALUES } from '../deploy/chart-values.js'
+import { VALUES, hasAccounts } from '../deploy/chart-values.js'
 import { CHART, helm } from '../deploy/helm.js'
 import { missing } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
@@ -41,7 +41,13 @@ t.test(
     for (const [name, values] of Object.entries(VALUES)) {
       // Secrets are only generated beside a server, where Helm refuses the kinds of operators that it lacks.
       const mode = 'certManager' in values || 'metrics' in values ? 'client' : 'server'
-      const args = ['template', 'etcd', CHART, `--dry-run=${mode}`, '--set=auth.rbac.generatePassword=true']
+      const args = [
+        'template',
+        'etcd',
+        CHART,
+        `--dry-run=${mode}`,
+        `--set=auth.rbac.generatePassword=${hasAccounts(values)}`,
+      ]
       const { stdout } = helm(args, values, kubeconfig)
       const all = parseAllDocuments(stdout).map((document) => document.toJS() as Rendered)
       t.ok(all.length > 5, name)

@@ -5,7 +5,7 @@
 // Needs: kube-apiserver, helm
 import t, { type Test } from 'tap'
 import { parse } from 'yaml'
-import { matches } from '#support/match.js'
+import { containing, matches } from '#support/match.js'
 import { CertificateLab } from '#support/net/tls/certificates.js'
 import { CHART, type HelmResult, helm, unpackChart, writeParentChart } from '../deploy/helm.js'
 import { missing } from '../../support/repository.js'
@@ -103,7 +103,7 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
     await api.call('POST', `${core}/persistentvolumeclaims`, { metadata: { name: 'data-etcd-1' }, spec })
     refuses(install, /the volume data-etcd-1 may hold a password/, SECURE)
     must(install)
-    must(`${upgrade} --set=auth.rbac.create=true`)
+    must(`${upgrade} --set=auth.rbac.create=true,networkPolicy.enabled=false`)
   })
 
   await t.test('neither a rollback nor an upgrade replaces a secret', async (t) => {
@@ -232,6 +232,65 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
     matches(t, labels, selector, 'the old pods keep their names')
     must('uninstall etcd')
     t.same(await secrets(), before)
+  })
+
+  const PASSWORD = { auth: { rbac: { create: true, rootPassword: 'a' } } }
+  const OPEN_PORT = /does not protect the peer port/
+  const policiesOf = async (name: string): Promise<number> =>
+    (await api.call<{ items: object[] }>('GET', `/apis/networking.k8s.io/v1/namespaces/${name}/networkpolicies`)).body
+      .items.length
+
+  await t.test('asks for a choice on the peer port where authentication begins', async (t) => {
+    const { must, refuses, core } = await namespace(t, 'choice')
+    const withoutTlsAdvice = /accept the risk\.(?![^]*secureTransport)/
+    refuses(install, /set auth.peer.secureTransport=true/, PASSWORD)
+    must(install)
+    refuses(upgrade, withoutTlsAdvice, PASSWORD)
+    t.notMatch(must(`${upgrade} --set=networkPolicy.enabled=false`, PASSWORD), OPEN_PORT)
+    t.equal(await policiesOf('choice'), 0)
+
+    must('uninstall etcd')
+    const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } }
+    await api.call('POST', `${core}/persistentvolumeclaims`, { metadata: { name: 'data-etcd-0' }, spec })
+    refuses(install, withoutTlsAdvice, PASSWORD)
+    must(`${install} --set=networkPolicy.enabled=true`, PASSWORD)
+    t.equal(await policiesOf('choice'), 1)
+
+    const parent = await namespace(t, 'gets-subchart')
+    const chart = writeParentChart(workbench.directory())
+    parent.must(`install app ${chart} --set=quorate.enabled=false`)
+    parent.refuses(`upgrade app ${chart}`, OPEN_PORT, { quorate: PASSWORD })
+  })
+
+  await t.test('upgrades of chart 0.11.0 add no policy', { skip: cannotBuild(RESCUING_CHART) }, async (t) => {
+    const earlier = `install etcd ${unpackChart(RESCUING_CHART, workbench.directory())}`
+    const kept = await namespace(t, 'had-password')
+    kept.must(earlier, PASSWORD)
+    matches(t, kept.must(upgrade), OPEN_PORT, 'the notes tell')
+    kept.must(`upgrade etcd ${CHART}`, PASSWORD)
+    // As "Grow the volumes" does.
+    await api.call('DELETE', `${kept.sets}/etcd`)
+    kept.must(`${upgrade} --set=persistence.size=16Gi`)
+    t.equal(await policiesOf('had-password'), 0)
+
+    const { must, refuses } = await namespace(t, 'had-none')
+    const ignored = { auth: { rbac: { rootPassword: 'a' } }, networkPolicy: { ingressNSMatchLabels: { team: 'a' } } }
+    const removal =
+      '--reset-then-reuse-values --set auth.rbac.rootPassword=null,networkPolicy.ingressNSMatchLabels=null'
+    must(earlier, ignored)
+    refuses(upgrade, containing(removal))
+    must(`upgrade etcd ${CHART} ${removal}`)
+    must(upgrade)
+
+    // The default of that chart, false, comes along with each --reuse-values, and is no choice.
+    must('uninstall etcd')
+    must(earlier)
+    must(upgrade)
+    refuses(upgrade, /use --reset-then-reuse-values/, PASSWORD)
+    must(`${upgrade} --set=networkPolicy.enabled=true --dry-run=server`, PASSWORD)
+    refuses(`upgrade etcd ${CHART} --reset-then-reuse-values`, OPEN_PORT, PASSWORD)
+    must(`upgrade etcd ${CHART} --reset-then-reuse-values --set=networkPolicy.enabled=false`, PASSWORD)
+    t.equal(await policiesOf('had-none'), 0)
   })
 
   await t.test(

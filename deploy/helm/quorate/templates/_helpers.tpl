@@ -55,6 +55,15 @@ app.kubernetes.io/name: {{ include "quorate.name" . }}
 quorate/cluster: {{ include "quorate.name" . }}
 {{- end }}
 
+{{/* Name of a member's claim that exists already, if any does. */}}
+{{- define "quorate.existingClaim" -}}
+{{- $claim := "" }}
+{{- range until 7 }}
+{{- with lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" (include "quorate.name" $) .) }}{{ $claim = .metadata.name }}{{ end }}
+{{- end }}
+{{- $claim }}
+{{- end }}
+
 {{/* Class of the claims: empty for the cluster's default, and - for none. A global class does not change a StatefulSet. */}}
 {{- define "quorate.storageClass" -}}
 {{- include "quorate.survey" . }}

@@ -26,9 +26,7 @@
 {{- end }}
 {{- else }}
 {{- with include "quorate.restoreFrom" . }}{{ $data = printf "the archive %s, which a new cluster restores," . }}{{ end }}
-{{- range until 7 }}
-{{- with lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" $name .) }}{{ $data = printf "the volume %s" .metadata.name }}{{ end }}
-{{- end }}
+{{- with include "quorate.existingClaim" . }}{{ $data = printf "the volume %s" . }}{{ end }}
 {{- end }}
 {{- if and $data (not $rbac.generatePassword) }}
 {{- fail (printf "%s may hold a password, and a generated one would not match it. %s. If there is none yet, as at the first installation, add --set auth.rbac.generatePassword=true" $data $remedy) }}

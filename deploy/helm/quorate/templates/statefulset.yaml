@@ -2,6 +2,7 @@
 {{- $pod := include "quorate.pod" . }}
 {{- $checksum := fromYaml $pod | toJson | sha256sum }}
 {{- include "quorate.checkValues" . }}
+{{- include "quorate.checkProtection" (list . (fromYaml $pod)) }}
 {{- if and .Release.IsUpgrade (include "quorate.hasChecks" .) }}{{ include "quorate.checkUpgrade" (list . (fromYaml $pod) $checksum) }}{{ end -}}
 apiVersion: apps/v1
 kind: StatefulSet
