@@ -41,6 +41,7 @@ const setUp = ({ isEnabled = true, certificatesNameUsers = false } = {}) => {
     /** Runs after the password was compared and before its entry is applied. */
     beforeApply: (): void => undefined,
     compared: 0,
+    denial: undefined as Status | undefined,
   }
   const answer = (request: etcdserverpb.InternalRaftRequest): ApplyOutcome => {
     proposals.push(request)
@@ -90,7 +91,7 @@ const setUp = ({ isEnabled = true, certificatesNameUsers = false } = {}) => {
           else state.readers.push({ onReady: () => resolve(undefined), onFailed: resolve })
         }),
     },
-    member: { propose: (request, _caller, waiter) => waiter.onApplied(answer(request)) },
+    member: { check: () => state.denial, propose: (request, _caller, waiter) => waiter.onApplied(answer(request)) },
   })
   return { authStore, tokens, proposals, state, calls, logged }
 }
@@ -239,6 +240,32 @@ t.test('passwords are hashed before they reach the log', async (t) => {
   matches(t, proposals.pop()!.authUserChangePassword, { password: '', hashedPassword: 'as sent' })
   await submit(changed({ name: 'x', hashedPassword: 'aGFz\r\naA==\n' }))
   t.equal(proposals.pop()!.authUserChangePassword!.hashedPassword, 'aGFzaA==', 'in a form that all releases accept')
+})
+
+t.test('auth enable judges the password of root only after the member has caught up', async (t) => {
+  const { calls, authStore, state, proposals } = setUp({ isEnabled: false })
+  const readers: ReadWaiter[] = (state.readers = [])
+  const authEnable = new etcdserverpb.AuthEnableRequest()
+  const enable = () => calls.submit(make(etcdserverpb.InternalRaftRequest, { authEnable }), ANONYMOUS)
+  const late = enable()
+  authStore.putUser({ ...authStore.user('root')!, password: Buffer.from('hash of ') })
+  readers.pop()!.onReady()
+  t.equal((await late).status, errors.rootPasswordEmpty)
+  const cutOff = enable()
+  readers.pop()!.onFailed(errors.timeout)
+  t.equal((await cutOff).status, errors.timeout)
+  t.same(proposals, [])
+})
+
+t.test('a hash for root is not computed for a caller without permission', async (t) => {
+  const { calls, state } = setUp()
+  const fields = { name: 'root', hashedPassword: btoa('hash of ') }
+  const authUserChangePassword = make(etcdserverpb.AuthUserChangePasswordRequest, fields)
+  const change = () => calls.submit(make(etcdserverpb.InternalRaftRequest, { authUserChangePassword }), ANONYMOUS)
+  state.denial = errors.userNameEmpty
+  t.same([(await change()).status, state.compared], [errors.userNameEmpty, 0])
+  state.denial = undefined
+  t.equal((await change()).status, errors.rootPasswordEmpty)
 })
 
 t.test('a token names the index before its entry, as in etcd', async (t) => {

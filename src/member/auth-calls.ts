@@ -3,7 +3,15 @@
 
 import { createHash } from 'node:crypto'
 import { type ApplyOutcome, refusedOutcome } from '../core/apply/index.js'
-import { type AuthStore, PasswordRefused, hasWiderPermission, keepsWiderPermission } from '../core/auth/index.js'
+import {
+  type AuthStore,
+  PasswordRefused,
+  ROOT,
+  hasWiderPermission,
+  isEmptyHash,
+  isEmptyPassword,
+  keepsWiderPermission,
+} from '../core/auth/index.js'
 import {
   ANONYMOUS,
   type ServerCall,
@@ -28,7 +36,7 @@ export interface AuthHost {
   readonly clock: Clock
   readonly logger: Logger
   readonly requestTimeoutMs: number
-  readonly member: Pick<MemberApi, 'propose'>
+  readonly member: Pick<MemberApi, 'check' | 'propose'>
   readonly barrier: Pick<ReadBarrier, 'passed'>
 }
 
@@ -131,6 +139,8 @@ export class AuthCalls implements MemberAuthApi {
       if (!authStore.enabled) return errors.authNotEnabled
       const user = authStore.user(name)
       if (user?.options?.noPassword === true) return this.#refuseLogin(name, errors.noPasswordUser)
+      // Differs: etcd accepts it, so `user add NAME:$UNSET` lets anybody in. Go's client never sends an empty password.
+      if (isEmptyPassword(password)) return this.#refuseLogin(name, errors.authFailed)
       const { revision } = authStore
       if (!(await login.hasher.matches(password, user?.password, gaveUp))) {
         if (gaveUp.aborted) return errors.authFailed
@@ -180,11 +190,39 @@ export class AuthCalls implements MemberAuthApi {
         // The `base64` tool wraps its output. etcd accepts that, but our state machine does not (see `isBase64`).
         changed.hashedPassword = changed.hashedPassword.replace(/[\r\n]+/g, '')
       }
+      const concernsRoot = request.authEnable !== undefined || changed?.name === ROOT
+      // The member's own calls need no login, and `watchRootPassword` replaces an empty password.
+      const refusal = concernsRoot && caller.kind !== 'member' ? await this.#lockOut(changed, caller) : undefined
+      if (refusal !== undefined) return refusedOutcome(refusal)
     } catch (error) {
       if (error instanceof PasswordRefused) return refusedOutcome(error.status)
       throw error
     }
     return this.#propose(request, caller, requester)
+  }
+
+  /**
+   * Refuses a change of root's password, or else the enabling of authentication, after which root could not log in. A
+   * request that fails in etcd too is left to the log, and gets etcd's error there.
+   *
+   * Differs: etcd accepts both.
+   */
+  async #lockOut(
+    change: etcdserverpb.AuthUserChangePasswordRequest | undefined,
+    caller: Caller,
+  ): Promise<Status | undefined> {
+    const { authStore, login, member } = this.#host
+    // The previous command may have created root through another member.
+    const failure = await this.#caughtUp()
+    if (failure !== undefined) return failure
+    const root = authStore.user(ROOT)
+    if (root === undefined || root.options?.noPassword === true) return undefined
+    if (change === undefined && (authStore.enabled || !authStore.isRoot(ROOT))) return undefined
+    // Checked before the hash is used: its sender chooses its cost, which can be days.
+    const denial = change && member.check(change, caller)
+    if (denial !== undefined) return denial
+    const hash = change === undefined ? root.password : Buffer.from(change.hashedPassword, 'base64')
+    return (await isEmptyHash(login.hasher, hash)) ? errors.rootPasswordEmpty : undefined
   }
 
   /**
@@ -228,10 +266,11 @@ export class AuthCalls implements MemberAuthApi {
     return new Promise((resolve) => this.#host.member.propose(request, caller, waiterFor(requester, resolve)))
   }
 
-  /** Resolves when everything acknowledged before the call is applied here, or when the wait times out. */
-  async #caughtUp(): Promise<void> {
-    while ((await this.#host.barrier.passed()) === errors.leaderChanged) {
-      // Try again with the new leader.
+  /** Resolves when everything acknowledged before the call is applied here, or with the reason why not. */
+  async #caughtUp(): Promise<Status | undefined> {
+    for (;;) {
+      const failure = await this.#host.barrier.passed()
+      if (failure !== errors.leaderChanged) return failure
     }
   }
 }

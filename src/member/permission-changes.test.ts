@@ -70,6 +70,7 @@ function granting(others: { before?: (authStore: AuthStore) => void; after?: (au
     requestTimeoutMs: 7000,
     barrier: { passed: async () => undefined },
     member: {
+      check: () => undefined,
       propose: ({ authRoleGrantPermission: grant, authRoleRevokePermission: revoke }, _caller, waiter) => {
         const apply = (): string => {
           const status = grant ? grantPermission(authStore, grant) : revokePermission(authStore, revoke!)

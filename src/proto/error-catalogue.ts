@@ -73,6 +73,11 @@ export const errors = {
   // Accounts.
   rootUserMissing: clientError(9, 'etcdserver: root user does not exist'),
   rootRoleMissing: clientError(9, 'etcdserver: root user does not have root role'),
+  /** Not in etcd. */
+  rootPasswordEmpty: clientError(
+    9,
+    'etcdserver: root cannot log in with an empty password; set another with "etcdctl user passwd root"',
+  ),
   userNameEmpty: clientError(3, 'etcdserver: user name is empty'),
   userExists: clientError(9, 'etcdserver: user name already exists'),
   userNotFound: clientError(9, 'etcdserver: user name not found'),

@@ -14,6 +14,17 @@ const HASH_BYTES = 60
 /** Salt and digest of a dummy hash. Logins of unknown users are checked against it, to take as long as others. */
 const NOBODY = '.'.repeat(53)
 
+/** Tells whether bcrypt takes `password` for the empty one. It pads with zero bytes, so those add nothing. */
+export const isEmptyPassword = (password: string): boolean => /^\0*$/.test(password.slice(0, PASSWORD_BYTES_MAX))
+
+/**
+ * Tells whether a stored password admits no login. Adding a user with an empty password stores its hash, and changing
+ * a password to the empty one stores no hash.
+ * @throws PasswordRefused
+ */
+export const isEmptyHash = async (hasher: Pick<PasswordHasher, 'matches'>, hash: Uint8Array): Promise<boolean> =>
+  hash.length === 0 || hasher.matches('', hash)
+
 export interface Bcrypt {
   readonly hash: (password: string, cost: number) => Promise<string>
   readonly verify: (password: string, hash: string | Uint8Array) => Promise<boolean>

@@ -1,7 +1,7 @@
 // Initial authentication of a new cluster (`--quorate-root-password-file`): creates the user root and enables
 // authentication before clients are served.
 
-import { errorText } from '../../base/index.js'
+import { equalBytes, errorText } from '../../base/index.js'
 import { type AuthStore, FIRST_AUTH_REVISION, ROOT } from '../../core/auth/index.js'
 import { CallFailed, type LocalChannel, type MethodDescriptor } from '../../api/invoker/index.js'
 import { type ServerCall, type Clock, type EventHistory, MEMBER, type Status, sleep } from '../../env/index.js'
@@ -54,6 +54,25 @@ export async function openInitialAuth(parts: InitialAuthParts, file: RootPasswor
     await sleep(clock, PAUSE_MS)
   }
   eventHistory.waits(TASK, undefined)
+}
+
+/**
+ * Sets the password of root, unless its hash is no longer `hash`.
+ * @throws CallFailed
+ */
+export async function replaceRootPassword(
+  { authStore, channel }: { readonly authStore: Pick<AuthStore, 'user'> } & Pick<InitialAuthParts, 'channel'>,
+  hash: Uint8Array,
+  password: string,
+): Promise<void> {
+  const { authStatus, userChangePassword } = AuthService.methods
+  const options = { origin: ORIGIN, caller: MEMBER }
+  // A member that lags must not undo a later change. AuthStatus goes through the Raft log.
+  await channel.unary(AuthService, authStatus, new etcdserverpb.AuthStatusRequest(), options)
+  const current = authStore.user(ROOT)?.password
+  if (current === undefined || !equalBytes(current, hash)) return
+  const request = Object.assign(new etcdserverpb.AuthUserChangePasswordRequest(), { name: ROOT, password })
+  await channel.unary(AuthService, userChangePassword, request, options)
 }
 
 const isSettled = (authStore: InitialAuthParts['authStore']): boolean =>

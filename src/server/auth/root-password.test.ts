@@ -24,6 +24,7 @@ const start = async (file: string | undefined, stored: string, refusal?: StartFa
     hasher: { matches: async (password, hash) => (world.hashes++, password === Buffer.from(hash!).toString()) },
     read: async () =>
       world.file === undefined ? Promise.reject(new Error('no such file')) : { password: world.file, refusal },
+    replace: async (_hash, password) => void (world.root = rootWith(password)),
     clock,
     eventHistory: { did: () => undefined, waits: (_task, why = '') => void (world.wait = why) },
     logger: {
@@ -52,7 +53,7 @@ t.test('reports a wrong file at once, and until it is corrected', async (t) => {
   t.equal(await next(), 1, 'an unreadable file changes nothing')
   world.file = 'old'
   t.equal(await next(), 0)
-  matches(t, world, { wait: /^$/, errors: { length: 1 }, hashes: 2 })
+  matches(t, world, { wait: /^$/, errors: { length: 1 }, hashes: 3 })
 })
 
 t.test('names the cause when the file cannot be decoded', async (t) => {
@@ -81,6 +82,13 @@ t.test('warns once each time that authentication is off', async (t) => {
   }
   t.same(counts, [0, 1, 1, 1, 2])
   t.match(warnings[0], /authentication is off/)
+})
+
+t.test('replaces an empty password, but only with a usable one', async (t) => {
+  const usable = await start('new', '')
+  t.same([String(usable.world.root.password), await usable.next(), usable.world.errors], ['new', 0, []])
+  const unusable = await start('two\nlines', '', new StartFailed('refused', { error: new Error('several lines') }))
+  t.same([String(unusable.world.root.password), await unusable.next()], ['', 1])
 })
 
 t.test('checks nothing after its end', async (t) => {

@@ -1,8 +1,10 @@
 // Reports when --quorate-root-password-file does not match the password of root. The file sets the password only in a
 // cluster without users. So with old volumes, after a restore or after `user passwd`, logins with the file may fail.
+//
+// The exception is a root with an empty password. Nobody could log in to change that, so it gets the file's.
 
 import { errorText } from '../../base/index.js'
-import { type AuthStore, type PasswordHasher, ROOT } from '../../core/auth/index.js'
+import { type AuthStore, type PasswordHasher, ROOT, isEmptyHash } from '../../core/auth/index.js'
 import type { Clock, EventHistory, Logger, Metrics } from '../../env/index.js'
 import type { PasswordFile } from './password-file.js'
 
@@ -18,6 +20,8 @@ export interface RootPasswordParts {
   readonly authStore: Pick<AuthStore, 'enabled' | 'user'>
   readonly hasher: Pick<PasswordHasher, 'matches'>
   readonly read: () => Promise<Pick<PasswordFile, 'password'> & Partial<PasswordFile>>
+  /** Sets the password of root, unless its hash is no longer `hash`. */
+  readonly replace: (hash: Uint8Array, password: string) => Promise<void>
   readonly clock: Pick<Clock, 'every'>
   readonly eventHistory: EventHistory
   readonly logger: Pick<Logger, 'error' | 'warn' | 'info'>
@@ -49,9 +53,15 @@ export function watchRootPassword(parts: RootPasswordParts): () => void {
     const { password, refusal } = await parts.read()
     // A file that cannot be decoded may well have the right password.
     remedy = refusal === undefined ? REMEDY : errorText(refusal.fields['error'])
-    const hash = authStore.user(ROOT)?.password
+    const root = authStore.user(ROOT)
+    const hash = root?.password
     if (compared?.password === password && compared.hash === hash) return differs
-    const matches = await hasher.matches(password, hash)
+    const matches = password !== '' && (await hasher.matches(password, hash))
+    const canReplace = !matches && refusal === undefined && root !== undefined && root.options?.noPassword !== true
+    if (canReplace && (await isEmptyHash(hasher, root.password))) {
+      await parts.replace(root.password, password)
+      return differs
+    }
     if (matches && password !== password.trim()) logger.warn(SPACES, { event: 'setting' })
     compared = { password, hash }
     return !matches

@@ -6,7 +6,7 @@ import { PROFILES_PATH, PprofHandler, createClientHandler } from '../../api/http
 import { CHART_SAMPLE_INTERVAL_MS, ChartHistory } from '../../telemetry/metrics/index.js'
 import type { Member } from '../../member/index.js'
 import { createGrpcServer } from '../../net/index.js'
-import { openInitialAuth } from '../auth/initial-auth.js'
+import { openInitialAuth, replaceRootPassword } from '../auth/initial-auth.js'
 import { type PasswordFile, readRootPassword } from '../auth/password-file.js'
 import { refusalCounter } from '../client-room.js'
 import { LazyGateway } from './gateway.js'
@@ -39,7 +39,10 @@ export async function serveClients(
     if (member.isClosing) return undefined
     const read = (): Promise<PasswordFile> => readRootPassword(env.fs, config.flags['quorate-root-password-file'])
     const { hasher } = wiring
-    resources.defer(watchRootPassword({ authStore, hasher, read, clock, eventHistory, logger, metrics: env.metrics }))
+    const replace = (hash: Uint8Array, password: string) => replaceRootPassword({ authStore, channel }, hash, password)
+    resources.defer(
+      watchRootPassword({ authStore, hasher, read, replace, clock, eventHistory, logger, metrics: env.metrics }),
+    )
   }
   const gateway = createGateway(context, invoker, member)
   const chartHistory = recordFigures(context)

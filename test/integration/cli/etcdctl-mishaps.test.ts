@@ -1,4 +1,4 @@
-// Commands of etcdctl whose cluster changes under them, or that get an empty variable.
+// Commands of etcdctl whose cluster changes under them.
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
 import { matches } from '#support/match.js'
@@ -11,11 +11,6 @@ const workbench = new Workbench(t)
 const server = await workbench.start('quorate', { flags: ['--bcrypt-cost=4'] })
 const operator = new Operator(workbench, server.endpoint)
 const client = await operator.connect()
-
-t.test('user add warns of an empty password', async (t) => {
-  matches(t, await operator.attempt('user', 'add', 'a:'), { code: 0, stderr: /^Warning: the password of a is empty/ })
-  matches(t, await operator.attempt('user', 'add', 'b', '--no-password'), { code: 0, stderr: '' })
-})
 
 t.test('lock neither reports nor uses a lock that is already lost', async (t) => {
   for (const program of [[], ['--', process.execPath, '--version']]) {

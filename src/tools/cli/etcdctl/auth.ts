@@ -69,17 +69,11 @@ export const auth = defineCommandGroup('auth', {
   },
 })
 
-function warnOfEmptyPassword(name: string): void {
-  process.stderr.write(`Warning: the password of ${name} is empty, so anybody can log in as that user\n`)
-}
-
 async function askPassword({ flags, stdin }: CommandContext, name: string): Promise<string> {
   if (!flags.isOn(INTERACTIVE_FLAG.name)) {
     // Differs: the whole line is consumed. etcdctl leaves its rest, such as the LF of CR LF, in the input, where the
     // next command reads it as its password.
-    const word = (await stdin.password('')).trim().split(/\s/)[0]!
-    if (word === '') warnOfEmptyPassword(name)
-    return word
+    return (await stdin.password('')).trim().split(/\s/)[0]!
   }
   const password = await stdin.password(`Password of ${name}: `)
   if (password === '') throw badArguments('empty password')
@@ -95,9 +89,7 @@ async function newUserOf(context: CommandContext, text: string): Promise<{ name:
   const colon = text.indexOf(':')
   if (colon === 0) throw badArguments('empty user name is not allowed')
   if (colon < 0) return { name: text, password: await askPassword(context, text) }
-  const [name, password] = [text.slice(0, colon), text.slice(colon + 1)]
-  if (password === '') warnOfEmptyPassword(name)
-  return { name, password }
+  return { name: text.slice(0, colon), password: text.slice(colon + 1) }
 }
 
 export const user = defineCommandGroup('user', {
