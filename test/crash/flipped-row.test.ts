@@ -80,12 +80,12 @@ t.test('a salvage leaves a corrupt row out, says so, and keeps the others', asyn
   await client.call('Auth/AuthEnable')
   await server.terminate()
   const cases = [
-    ['authRoles', /bucket authRoles is corrupt: a corrupt row is left out/, true],
-    ['lease', /bucket lease is corrupt: a corrupt row is left out; the keys of that lease do not expire/, true],
-    ['authUsers', /there is no user root, so authentication is off/, false],
-    ['meta', /bucket meta is corrupt: leases, users, roles and the last writes are lost/, false],
+    ['authRoles', /bucket authRoles is corrupt: a corrupt row is left out/],
+    ['lease', /bucket lease is corrupt: a corrupt row is left out; the keys of that lease do not expire/],
+    ['authUsers', /authentication is on; the new password of root is in/],
+    ['meta', /bucket meta is corrupt: leases, users, roles and the last writes are lost/],
   ] as const
-  for (const [bucket, message, isEnabled] of cases) {
+  for (const [bucket, message] of cases) {
     const [copy, file] = [workbench.directory(), join(workbench.directory(), 'salvaged.db')]
     // Leave the log out, from which the salvage would rebuild the whole store.
     cpSync(join(dataDir, 'member/store'), join(copy, 'member/store'), { recursive: true })
@@ -94,6 +94,6 @@ t.test('a salvage leaves a corrupt row out, says so, and keeps the others', asyn
     matches(t, result, { code: 3, stdout: message })
     const bytes = readFileSync(file)
     t.equal(bytes.includes('reader'), bucket === 'lease' || bucket === 'authUsers', `${bucket}: the role`)
-    t.equal(bytes.includes('authEnabled\x01'), isEnabled, `${bucket}: authentication`)
+    t.ok(bytes.includes('authEnabled\x01'), `${bucket}: authentication`)
   }
 })

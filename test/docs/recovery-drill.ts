@@ -26,10 +26,10 @@ export async function drill(t: Test, site: Site, examples: readonly string[]): P
   const left = new Set(examples.filter((text) => isFor(site.setUp, text)))
   const block =
     (heading: string, pos = 0) =>
-    (member: number, before = ''): Promise<string> => {
+    (member: number, before = '', edit = (lines: string) => lines): Promise<string> => {
       const lines = blocksUnder(heading, site.setUp)[pos]!
       left.delete(lines)
-      return site.paste(member, before + lines)
+      return site.paste(member, before + edit(lines))
     }
   const stop = block('With the data of one member')
   const verify = block('With the data of one member', 1)
@@ -41,6 +41,8 @@ export async function drill(t: Test, site: Site, examples: readonly string[]): P
   const rejoin = block('A lost disk')
   const salvage = block('A corrupt member without others')
   const restore = block('A corrupt member without others', 1)
+  // The page refers Compose to another one for the restore.
+  const logIn = block('A corrupt member without others', site.restore === undefined ? 2 : 1)
 
   const until = async <T>(what: string, read: () => Promise<string>, find: (text: string) => T | undefined | false) => {
     let last = ''
@@ -144,13 +146,19 @@ export async function drill(t: Test, site: Site, examples: readonly string[]): P
   await step('a corrupt member without others', async (t) => {
     for (const member of ALL) await stop(member)
     for (const member of [1, 2]) await site.inData(member, 'rm -r member')
-    await site.inData(0, 'rm member/store*/MANIFEST*')
+    await site.inData(0, `rm member/store*/MANIFEST*; ${CORRUPT}`)
     t.match(
       await salvage(0, `trap 'echo "code $?"; exit 0' EXIT\n`),
-      /^code [023]$/m,
+      /^code 3$/m,
       'a code with which the page continues',
     )
     await (site.restore?.() ?? restore(0))
+    await until(
+      'a login',
+      () => logIn(0),
+      (text) => text.includes('root'),
+    )
+    await logIn(0, '', (lines) => lines.replace('user list', 'auth disable'))
     await succeeds(0, 'status')
     t.same(await keysOf(0), ['first', 'kept'])
   })

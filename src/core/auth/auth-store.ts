@@ -8,7 +8,7 @@ import { authpb, encodeLosslessText, decodeLosslessText } from '../../proto/inde
 /** The role with all permissions, and the user who must have it while authentication is on. */
 export const ROOT = 'root'
 
-export const ENABLED_KEY = Buffer.from('authEnabled')
+const ENABLED_KEY = Buffer.from('authEnabled')
 const REVISION = Buffer.from('authRevision')
 /** Auth revision of a store that never had a user. */
 export const FIRST_AUTH_REVISION = 1

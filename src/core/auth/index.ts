@@ -1,5 +1,5 @@
 export * from './auth-changes.js'
-export { AuthStore, ENABLED_KEY, FIRST_AUTH_REVISION, ROOT } from './auth-store.js'
+export { AuthStore, FIRST_AUTH_REVISION, ROOT } from './auth-store.js'
 export { singleKeyPermissionRange } from './key-ranges.js'
 export {
   type Bcrypt,

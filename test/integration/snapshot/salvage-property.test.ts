@@ -4,7 +4,7 @@ import { cpSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:f
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { RequestGenerator } from '#support/core/apply/generator.js'
-import { TestMachine, entry, op, request } from '#support/core/apply.js'
+import { account, TestMachine, entry, op, request } from '#support/core/apply.js'
 import { type ClusterId, type MemberId, index, term } from '#src/base/index.js'
 import { type SeededRandom, seededRandom, seedsToRun } from '#support/base.js'
 import { Keyring, sealedFileSystem } from '#src/storage/encryption/index.js'
@@ -287,12 +287,18 @@ t.test('entries that may not be committed are listed', async (t) => {
   t.same([named(findings), Object.keys(texts), doubts.length], [['unapplied c'], ['a', 'b'], 1])
 })
 
+t.test('a user in an entry that is left out closes the cluster', async (t) => {
+  const history = [put('a', ''), put('b', ''), account.addUser('root', 'hash')]
+  const { doubts } = await salvage(t, await make(t, listed(history, 1, 1, { committed: 4 })), () => undefined)
+  matches(t, doubts, [/is not known to be committed/, /so authentication is on/])
+})
+
 t.test('without LevelDB', async (t) => {
   const history = [put('a', 'old'), put('a', 'new'), put('b', ''), request.delete({ key: 'b' })]
   for (const isEncrypted of [false, true]) {
     const values = await salvage(t, await make(t, listed(history, 4, 4, { isEncrypted })), remove(/^MANIFEST/))
     t.same(values.texts, { a: large('new') }, 'the value files give the keys')
-    matches(t, values.doubts, [/authentication is off/])
+    matches(t, values.doubts, [/users, roles and the last writes are lost/, /so authentication is on/])
   }
   const replayed = await salvage(t, await make(t, listed(history, 0, 4)), remove(/^MANIFEST|val$/))
   t.same([replayed.texts, replayed.doubts], [{ a: large('new') }, []], 'a whole log gives everything')

@@ -82,6 +82,7 @@ t.test('the member names the command, which lists the lost key', async (t) => {
 
 t.test('the commands of the manual recover the rest', async (t) => {
   const script = blocksUnder('A corrupt member without others', 'systemd')
+    .slice(0, 2)
     .join('')
     .replaceAll('/var/lib/etcd/default', dataDir)
     .replaceAll('https://10.0.0.1:2380', peerUrl)
@@ -104,7 +105,7 @@ t.test('the commands of the manual recover the rest', async (t) => {
   const manifest = readdirSync(join(dataDir, 'member/store')).find((name) => name.startsWith('MANIFEST'))!
   rmSync(join(dataDir, 'member/store', manifest))
   const bare = await salvage(join(directory, 'bare.db'), `--data-dir=${dataDir}`, keysFlag(directory, 'a'))
-  matches(t, bare, { code: 3, stdout: /Warning: .*authentication is off/ })
+  matches(t, bare, { code: 3, stdout: /Warning: .*authentication is on/ })
 })
 
 t.test('etcd restores the snapshots', { skip: missing('etcd') || missing('etcdutl') }, async (t) => {
@@ -113,6 +114,12 @@ t.test('etcd restores the snapshots', { skip: missing('etcd') || missing('etcdut
     const args = ['snapshot', 'restore', path, `--data-dir=${dataDir}`, ...cluster]
     matches(t, await workbench.spawn(mustFindTool('etcdutl'), args).exited, { code: 0 })
     await member.start({ kind: 'reference', extra: [] })
+    if (path !== snapshot) {
+      const user = `--user=root:${readFileSync(`${path}.password`, 'utf8').trim()}`
+      matches(t, await quorateCommand(workbench, ['auth', 'disable', `--endpoints=${member.endpoint}`, user]), {
+        code: 0,
+      })
+    }
     t.same(await stateOf(member), REST)
     await member.kill()
   }

@@ -1,7 +1,7 @@
 // Applies the entries of the raft log that a salvaged store has not got yet, with the state machine of a member.
 
 import { NO_TOKENS, StateMachine, collectBatch, confStateJson, confStateOf } from '../../../core/apply/index.js'
-import { EMPTY_BYTES, keyOf } from '../../../base/index.js'
+import { EMPTY_BYTES, type Index, keyOf } from '../../../base/index.js'
 import { type Clock, type RecoveredLog, silentLogger } from '../../../env/index.js'
 import { type LoadedState, loadState } from '../../../member/index.js'
 import {
@@ -20,6 +20,7 @@ import type { SalvagedRows } from './salvaged-rows.js'
 export interface SalvageReplayResult {
   /** Store for lookups in the newest state. */
   readonly store: Pick<Store, 'lookup' | 'revision' | 'compactRevision'>
+  readonly appliedIndex: Index
   /** Entries with requests that were not applied. */
   readonly unapplied: readonly raftpb.Entry[]
   /** Warnings for the operator about changes that may be missing. */
@@ -83,7 +84,7 @@ export async function replay(
     resumeCompactions()
     await closing
   }
-  return { store, unapplied, doubts: [...doubts] }
+  return { store, appliedIndex: machine.appliedIndex, unapplied, doubts: [...doubts] }
 }
 
 /** Loads the state without resuming an interrupted compaction. */

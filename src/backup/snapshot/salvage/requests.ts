@@ -9,9 +9,15 @@ export interface LoggedOperations {
 }
 
 /** Returns undefined for an entry that holds no request. */
-export function loggedOperationsOf({ type, data }: raftpb.Entry): LoggedOperations | undefined {
+export function loggedRequestOf({ type, data }: raftpb.Entry): etcdserverpb.InternalRaftRequest | undefined {
   if (type !== raftpb.EntryType.EntryNormal || data.length === 0 || isLegacyRequest(data)) return undefined
-  const request = decodeLogEntryRequest(data)
+  return decodeLogEntryRequest(data)
+}
+
+/** Returns undefined for an entry that holds no request. */
+export function loggedOperationsOf(entry: raftpb.Entry): LoggedOperations | undefined {
+  const request = loggedRequestOf(entry)
+  if (request === undefined) return undefined
   const parts: LoggedOperations = { compares: [], puts: [], deletes: [] }
   const add = ({ requestPut, requestDeleteRange, requestTxn }: Operation): void => {
     if (requestPut !== undefined) parts.puts.push(requestPut)

@@ -3,12 +3,14 @@
 //   read     checks every record of the store; a corrupt one is repaired, or its values are marked as lost
 //   replay   applies the rest of the log. A log that still has its first entry replaces a corrupt store as a whole.
 //   list     names the keys with marked values
+//   close    turns authentication on if it may have been lost (closed-auth.ts)
 //   write    a key whose newest value is lost gets a tombstone at that revision, so that no older value comes back
 //
 // Memory holds the key index and the end of the log, as in a member, and one value file.
 
+import { randomBytes } from 'node:crypto'
 import { type AppliedPoint, readAppliedPoint } from '../../../core/apply/index.js'
-import { ENABLED_KEY, ROOT } from '../../../core/auth/index.js'
+import { BcryptHasher, type PasswordHasher } from '../../../core/auth/index.js'
 import { type Index, type Key, NO_INDEX, NO_TERM, keyOf } from '../../../base/index.js'
 import { Keyring, type SecretKey, sealedFileSystem } from '../../../storage/encryption/index.js'
 import {
@@ -18,6 +20,7 @@ import {
   type FileSystem,
   type RecoveredLog,
   STORE_DIRECTORIES,
+  replaceFile,
 } from '../../../env/index.js'
 import { asCompletedStore, databaseBuckets, receivedPointOf } from '../../../member/index.js'
 import { readMainRevision, hintOf, scanRevisions } from '../../../core/mvcc/index.js'
@@ -37,6 +40,7 @@ import {
   visitEntries,
 } from '../../../storage/index.js'
 import { asSnapshotStream, outputSnapshot } from '../save.js'
+import { type AuthLosses, closeAuth, closeBeforeReplay, needsClosing } from './closed-auth.js'
 import { type SalvageReplayResult, replay } from './replay.js'
 import { loggedOperationsOf } from './requests.js'
 import { type Corruption, SalvagedRows } from './salvaged-rows.js'
@@ -52,6 +56,8 @@ export interface SalvageOptions {
   readonly onFinding: (finding: SalvageFinding) => void
   /** Opens the store's catalogue database in place of LevelDB, for tests. */
   readonly openCatalogue?: (directory: string) => Promise<Backend>
+  /** Replaces bcrypt, for simulations. */
+  readonly hasher?: Pick<PasswordHasher, 'hash'>
 }
 
 export type SalvageFinding =
@@ -78,8 +84,12 @@ interface State {
   readonly log: RecoveredLog<raftpb.Entry> | undefined
   readonly corruptions: readonly Corruption[]
   readonly doubts: readonly string[]
+  readonly losses: Omit<AuthLosses, 'appliedIndex'>
 }
 
+const BCRYPT_COST = 10
+const PASSWORD_BYTES = 16
+const NO_LOSSES = { isUnknown: false, lacksUsers: false, lacksEntries: false }
 const NO_POINT: AppliedPoint = { index: NO_INDEX, term: NO_TERM }
 const ANY_KEY = 'any key may be missing or have an older value, and deleted keys may be back'
 
@@ -101,6 +111,11 @@ export async function salvageDataDir(options: SalvageOptions): Promise<SalvageRe
     }
     const { state, replayed } = await bestState({ ...options, fs }, stores)
     const counts = await listLosses(state, replayed, options.onFinding)
+    const { appliedIndex, unapplied } = replayed
+    const losses = { ...state.losses, appliedIndex, lacksEntries: state.losses.lacksEntries || unapplied.length > 0 }
+    const isClosed = await needsClosing(state.rows, losses, { fs, walDir })
+    const password = randomBytes(PASSWORD_BYTES).toString('hex')
+    if (isClosed) await closeAuth(state.rows, await (options.hasher ?? new BcryptHasher(BCRYPT_COST)).hash(password))
     const buckets = databaseBuckets(state.rows).map((bucket) =>
       bucket.name === 'key' ? withoutLost(state.rows, replayed) : bucket,
     )
@@ -109,7 +124,14 @@ export async function salvageDataDir(options: SalvageOptions): Promise<SalvageRe
       options.path,
       asSnapshotStream(await planSnapshotFile(buckets)),
     )
-    return { revision: replayed.store.revision, sizeBytes, ...counts, doubts: [...state.doubts, ...replayed.doubts] }
+    const doubts = [...state.doubts, ...replayed.doubts]
+    if (isClosed) {
+      // The password is not printed, since the findings are kept and passed on.
+      const file = `${options.path}.password`
+      await replaceFile(options.fs, file, Buffer.from(`${password}\n`))
+      doubts.push(`the cluster may have had users, so authentication is on; the new password of root is in ${file}`)
+    }
+    return { revision: replayed.store.revision, sizeBytes, ...counts, doubts }
   } finally {
     for (const store of stores) await store.close()
     await lock?.release()
@@ -160,6 +182,7 @@ async function bestState(
       log: { ...log, hardState },
       corruptions: [{ kind: 'repaired', where }],
       doubts: [],
+      losses: NO_LOSSES,
     })
     // The log may be an old copy. If the store's applied index is lost, only comparing revisions can show that. Each
     // unapplied entry would add at most one revision.
@@ -185,38 +208,34 @@ async function readStore({ fs, dataDir, walDir }: SalvageOptions, store: Salvage
     visitEntries(fs, walDir, (entry) => loggedOperationsOf(entry)?.puts.forEach(visit)),
   )
   if (others instanceof Error) {
-    const doubts = [
-      `${others.message}: leases, users, roles and the last writes are lost, and authentication is off; ${ANY_KEY}`,
-    ]
-    return { rows, log: undefined, corruptions, doubts }
+    const doubts = [`${others.message}: leases, users, roles and the last writes are lost; ${ANY_KEY}`]
+    return { rows, log: undefined, corruptions, doubts, losses: { ...NO_LOSSES, isUnknown: true } }
   }
   const doubts = corruptions.some(({ kind }) => kind === 'unknown')
     ? [`records are lost together with their index, so their keys are unknown: ${ANY_KEY}`]
     : []
   await rows.takeOthers(receivedPointOf(others) === undefined ? others : asCompletedStore(others))
-  doubts.push(...(await doubtsOfLostRows(store, rows)))
+  doubts.push(...doubtsOfLostRows(store))
+  const damaged = new Set(store.lostRows.values())
+  const isUnknown = await closeBeforeReplay(rows, damaged)
   const point = pointOf(others)
   const { log, corruption } = await salvageLog(fs, walDir, snapDirIn(memberDirIn(dataDir)), point.index)
   const isContinued = log !== undefined && continues(log, point)
-  if (corruption !== undefined || !isContinued) {
+  const lacksEntries = corruption !== undefined || !isContinued
+  if (lacksEntries) {
     const cause = corruption?.message ?? `${walDir} does not continue the store, which ends with entry ${point.index}`
     doubts.push(`${cause}: the last writes may be missing, and their keys are unknown`)
   }
-  return { rows, log: isContinued ? log : undefined, corruptions, doubts }
+  const losses = { isUnknown, lacksUsers: damaged.has('authUsers'), lacksEntries }
+  return { rows, log: isContinued ? log : undefined, corruptions, doubts, losses }
 }
 
-/** Describes the rows that were left out of `rows`. Turns authentication off if nobody could administer it any more. */
-async function doubtsOfLostRows({ lostRows }: SalvagedStore, rows: SalvagedRows): Promise<string[]> {
-  const doubts = [...lostRows].map(([message, bucket]) => {
-    const effect = bucket === 'lease' ? 'the keys of that lease do not expire' : 'check users, roles and `auth status`'
+/** Describes the rows that were left out. */
+const doubtsOfLostRows = ({ lostRows }: SalvagedStore): string[] =>
+  [...lostRows].map(([message, bucket]) => {
+    const effect = bucket === 'lease' ? 'the keys of that lease do not expire' : 'check users and roles'
     return `${message}: a corrupt row is left out; ${effect}, and the last writes may be missing`
   })
-  if ([...lostRows.values()].includes('authUsers') && rows.get('authUsers', Buffer.from(ROOT)) === undefined) {
-    await rows.write([{ bucket: 'auth', key: ENABLED_KEY, value: undefined }])
-    doubts.push('there is no user root, so authentication is off')
-  }
-  return doubts
-}
 
 const pointOf = (store: Backend): AppliedPoint =>
   readAppliedPoint((key) => store.get('meta', key)) ?? receivedPointOf(store) ?? NO_POINT

@@ -127,7 +127,8 @@ export async function salvage({ world }: Operator, machine: Machine): Promise<Ba
   const keys = world.scenario.flags.join().includes('encryption') ? await machine.encryptionKeys() : []
   disks.data.capacityBytes += 4 * disks.data.usedBytes
   const options = { ...disks.mount(clock), clock, dataDir: DATA_DIR, walDir, keys, path }
-  const salvaged = await salvageDataDir({ ...options, onFinding: () => undefined }).catch((error: unknown) => {
+  const hasher = { hash: async () => new Uint8Array(0) }
+  const salvaged = await salvageDataDir({ ...options, hasher, onFinding: () => undefined }).catch((error: unknown) => {
     if (machine.powerLosses === powerLosses && !/ENOSPC/.test(textOf(error))) throw error
   })
   if (salvaged === undefined || machine.powerLosses !== powerLosses) return undefined
