@@ -128,6 +128,7 @@ t.test('lasting trouble is a warning, unless a second archiver is healthy', asyn
   for (const [report, seconds, name] of [
     [{ reasons: ['log_failed', 'behind'] }, 50, 'backup-failing'],
     [{ reasons: ['of_a_later_release'] }, 50, 'backup-failing'],
+    [{ reasons: ['unencrypted'] }, 50, 'backup-unencrypted'],
     [{ reasons: ['behind'] }, 50, 'backup-behind'],
     [STARTING, 11 * MINUTE, 'backup-failing'],
     [{ lagMs: undefined }, 11 * MINUTE, 'backup-behind'],

@@ -128,7 +128,11 @@ export class BackupReports implements BackupListener {
   }
 
   get problems(): MemberProblem[] {
-    return this.#reports.flatMap((report) => problemOf(report, this.#ageMs(report)) ?? [])
+    return this.#reports.flatMap((report) =>
+      [problemOf(report, this.#ageMs(report)), leakOf(report, this.#ageMs(report))].filter(
+        (problem) => problem !== undefined,
+      ),
+    )
   }
 
   #dismiss(archive: string): void {
@@ -245,6 +249,13 @@ function succeeds(next: HeardReport, silent: HeardReport): boolean {
 
 const rankOf = (report: HeardReport): number => report.atMs + (isHealthy(report) ? HEALTHY_LEAD_MS : 0)
 
+/** Needs no grace period, since no retry gives an archiver keys. An archiver that has fallen silent leaks no more. */
+function leakOf({ archive, reasons }: HeardReport, ageMs: number): MemberProblem | undefined {
+  if (!reasons.includes('unencrypted') || ageMs >= SILENT_MS) return undefined
+  const remedy = 'restart it with --quorate-encryption-keys, or with --allow-unencrypted'
+  return memberProblem('backup-unencrypted', `the archiver of archive ${archive} writes plain text; ${remedy}`)
+}
+
 function problemOf(
   { archive, lagMs, reasons, silentMs, troubledMs }: HeardReport,
   ageMs: number,
@@ -260,7 +271,8 @@ function problemOf(
   // Reports could not reach this member for a long time, so the archiver may have recovered since this one.
   if (ageMs - silentMs > SILENT_MS) return undefined
   const failures = reasons
-    .filter((reason) => reason !== 'behind' && troubledMs >= (reason === 'no_snapshot' ? START_MS : RETRY_MS))
+    .filter((reason) => reason !== 'behind' && reason !== 'unencrypted')
+    .filter((reason) => troubledMs >= (reason === 'no_snapshot' ? START_MS : RETRY_MS))
     .map((reason) => FAILURES.get(reason) ?? `reports ${reason}`)
   if (failures.length > 0) return memberProblem('backup-failing', `${who} ${failures.join(' and ')}; read its log`)
   const isBehind = reasons.includes('behind') ? troubledMs >= RETRY_MS : lagMs === undefined && troubledMs >= START_MS

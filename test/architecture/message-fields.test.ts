@@ -60,7 +60,7 @@ const LISTED_BY_HAND: readonly (readonly [Message: new () => object, fieldCount:
       ['member/cluster/member-changes.ts', 'net/rafthttp/queries.ts', W_FIELDS, 'tools/cli/etcdctl/print/table.ts'],
     ],
     [pb.AlarmMember, 2, [W_FIELDS]],
-    [pb.StatusResponse, 13, ['api/grpc/maintenance.ts', W_FIELDS, 'tools/cli/etcdctl/print/table.ts']],
+    [pb.StatusResponse, 14, ['api/grpc/maintenance.ts', W_FIELDS, 'tools/cli/etcdctl/print/table.ts']],
     [pb.HashKVResponse, 4, ['net/rafthttp/queries.ts', W_FIELDS, 'tools/cli/etcdctl/print/table.ts']],
     [pb.Metadata, 2, ['storage/format/messages.ts']],
     // src/proto/generated/authpb.ts

@@ -14,7 +14,13 @@ const { AlarmType, DowngradeAction, InternalRaftRequest, MaintenanceService } = 
 const { DowngradeResponse, HashKVResponse, HashResponse } = etcdserverpb
 const { methods } = MaintenanceService
 
-export function maintenanceService(member: MemberApi, backups?: BackupListener): Service {
+export interface MaintenanceOptions {
+  readonly backups?: BackupListener
+  /** The member encrypts its data at rest. Status says so, for archivers. */
+  readonly isEncrypted?: boolean
+}
+
+export function maintenanceService(member: MemberApi, { backups, isEncrypted }: MaintenanceOptions = {}): Service {
   return {
     name: MaintenanceService.name,
     methods: [
@@ -30,7 +36,7 @@ export function maintenanceService(member: MemberApi, backups?: BackupListener):
       }),
       unaryMethod({
         ...methods.status,
-        handle: withPermissionCheck(member, (_, call) => call.respond(statusResponse(member))),
+        handle: withPermissionCheck(member, (_, call) => call.respond(statusResponse(member, isEncrypted === true))),
       }),
       unaryMethod({
         ...methods.defragment,
@@ -63,7 +69,7 @@ const DEFAULT_QUOTA_BYTES = 2 * 1024 ** 3
 /** Smallest DB size that Status reports. etcdctl divides by it, so it must not be 0. */
 const DB_SIZE_MIN_BYTES = 1
 
-function statusResponse(member: MemberApi): etcdserverpb.StatusResponse {
+function statusResponse(member: MemberApi, isEncrypted: boolean): etcdserverpb.StatusResponse {
   const status = member.status()
   const response = new etcdserverpb.StatusResponse()
   response.header = member.header()
@@ -81,6 +87,7 @@ function statusResponse(member: MemberApi): etcdserverpb.StatusResponse {
   response.downgradeInfo = new etcdserverpb.DowngradeInfo()
   response.downgradeInfo.enabled = status.downgradeTarget !== undefined
   response.downgradeInfo.targetVersion = status.downgradeTarget ?? ''
+  response.encrypted = isEncrypted
   return response
 }
 

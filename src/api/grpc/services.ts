@@ -10,11 +10,11 @@ import { LockKeysInUse } from './keys-in-use.js'
 import { type KvOptions, kvService } from './kv.js'
 import { leaseService } from './lease.js'
 import { lockService } from './lock.js'
-import { maintenanceService } from './maintenance.js'
+import { type MaintenanceOptions, maintenanceService } from './maintenance.js'
 import { watchService } from './watch.js'
 import { LockKeyRemover } from './lock-key-remover.js'
 
-export interface ServicesOptions extends KvOptions, ClusterServiceOptions {
+export interface ServicesOptions extends KvOptions, ClusterServiceOptions, MaintenanceOptions {
   readonly health: HealthState
 }
 
@@ -23,7 +23,7 @@ export const createServices = (options: ServicesOptions): readonly Service[] => 
   watchService(options.member),
   leaseService(options.member, options.clock),
   clusterService(options),
-  maintenanceService(options.member, options.backups),
+  maintenanceService(options.member, options),
   authService(options.member),
   healthService(options.health),
 ]

@@ -38,6 +38,7 @@ export const PROBLEMS = {
   'older-etcd': ['An etcd member checks fewer permissions', 'migration.md#releases-of-etcd-that-need-care'],
   'backup-silent': ['The archiver has fallen silent', 'cluster.md#the-state-of-the-backup'],
   'backup-failing': ['The backup fails', 'backup.md#monitor-the-archiver'],
+  'backup-unencrypted': ['The backup is not encrypted', 'encryption.md#archives'],
   'backup-behind': ['The backup lags', 'backup.md#monitor-the-archiver'],
 } as const
 

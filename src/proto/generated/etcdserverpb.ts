@@ -4464,6 +4464,8 @@ export class StatusResponse {
   dbSizeQuota: number = 0
   /** Since 3.6. */
   downgradeInfo: DowngradeInfo | undefined = undefined
+  /** Not in etcd: the member encrypts its data at rest. */
+  encrypted: boolean = false
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -4527,6 +4529,10 @@ export function readStatusResponse(r: Reader, end: number, m: StatusResponse): v
         r.leave()
         break
       }
+      case 8000: {
+        m.encrypted = r.bool(end)
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -4535,6 +4541,10 @@ export function readStatusResponse(r: Reader, end: number, m: StatusResponse): v
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeStatusResponse(w: Writer, m: StatusResponse): void {
+  if (m.encrypted) {
+    w.bool(m.encrypted)
+    w.varint32(8000)
+  }
   if (m.downgradeInfo !== undefined) {
     const size = w.size()
     writeDowngradeInfo(w, m.downgradeInfo)

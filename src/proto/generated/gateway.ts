@@ -365,6 +365,7 @@ const etcdserverpbStatusResponse: JsonMessage<etcdserverpb.StatusResponse> = new
   { name: 'storageVersion', protoName: 'storageVersion', kind: 'string' },
   { name: 'dbSizeQuota', protoName: 'dbSizeQuota', kind: 'int64' },
   { name: 'downgradeInfo', protoName: 'downgradeInfo', kind: 'message', message: () => etcdserverpbDowngradeInfo },
+  { name: 'encrypted', protoName: 'encrypted', kind: 'bool' },
 ])
 
 const etcdserverpbDowngradeInfo: JsonMessage<etcdserverpb.DowngradeInfo> = new JsonMessage(etcdserverpb.DowngradeInfo, etcdserverpb.DowngradeInfoCodec, [

@@ -45,6 +45,7 @@ export function createInvoker(context: StartContext, wiring: MemberWiring): Invo
       member,
       health,
       backups: wiring.backups,
+      isEncrypted: config.encryptionKeys !== '',
       clock,
       txnOpsMax: config.flags['max-txn-ops'],
       requestBytesMax: config.maxRequestBytes,

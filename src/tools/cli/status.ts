@@ -508,6 +508,7 @@ const clusterOf = (
   const [limited] = members.flatMap(({ name, id, waits }) =>
     waits.filter(({ code }) => code === 'size-limit').map(({ why }) => `at ${name || id}, ${why}`),
   )
+  const leak = members.flatMap(({ problems = [] }) => problems).find(({ name }) => name === 'backup-unencrypted')
   const trouble =
     unhealthy.length > 0
       ? `${unhealthy.length} of ${members.length} members ${unhealthy.length === 1 ? 'is' : 'are'} not healthy${expiryNote(members, [...probes, ...given])}`
@@ -519,7 +520,7 @@ const clusterOf = (
             ? `no messages travel between ${cut.from} and ${cut.to}`
             : refusing.length > 0
               ? `writes are refused by ${refusing.map(({ name, id }) => name || id).join(', ')}`
-              : (limited ?? uncheckedText(members))
+              : (limited ?? leak?.text ?? uncheckedText(members))
   const noQuorum =
     lostQuorum &&
     `the cluster has lost its quorum (missing: ${lostQuorum.missing.join(', ')}); see ${lostQuorum.runbook}`

@@ -134,10 +134,13 @@ async function testUnits(t: Test, installation: Installation): Promise<void> {
     }
   })
 
-  await t.test('with the drop-in, the archiver starts only once a disk with nofail is mounted', async (t) => {
-    await machine.run("echo 'tmpfs /mnt/backups tmpfs nofail 0 0' >>/etc/fstab")
-    await follow(example('docs/operating/backup.md', 'mkdir -p /etc/systemd'))
-    t.equal(await machine.run('systemctl start etcd-backup; findmnt --noheadings -o FSTYPE /mnt/backups'), 'tmpfs')
+  await t.test('the archiver begins no second archive while its disk is missing, and returns with it', async (t) => {
+    await machine.run(`mv /mnt/backups /mnt/unmounted; systemctl start etcd-backup
+    until journalctl -u etcd-backup | grep 'is gone: mount its disk'; do sleep 1; done`)
+    t.equal(await machine.run('test -e /mnt/backups || echo missing'), 'missing')
+    await machine.run('mv /mnt/unmounted /mnt/backups')
+    await putAndArchive(machine, 'after-mount')
+    t.same(await unitState(machine, 'etcd-backup', 'ActiveState'), { ActiveState: 'active' })
   })
 }
 

@@ -327,17 +327,3 @@ t.test('an older snapshot replaces a corrupt one only if it has authentication o
     t.equal(warnings.join().includes('corrupt snapshot, using an older one'), hadAuth)
   }
 })
-
-t.test('an archiver warns if its settings mention keys, but give it none', async (t) => {
-  // The bad interval ends the command before it connects.
-  const args = ['backup', 'run', '--endpoints', server.endpoint, '--to', workbench.directory(), '--full-every=1ms']
-  for (const [flags, env, warns] of [
-    [[], {}, false],
-    [['--quorate-encryption-keys='], {}, true],
-    [[], { ETCDCTL_QUORATE_ENCRYPTION_KEYS: '' }, true],
-    [[], { ETCD_QUORATE_ENCRYPTION_KEYS: 'keys' }, true],
-  ] as const) {
-    const { stderr } = await quorateCommand(workbench, [...args, ...flags], env)
-    t.equal(stderr.includes('the archive is not encrypted'), warns, JSON.stringify([flags, env]))
-  }
-})

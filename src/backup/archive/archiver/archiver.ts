@@ -23,6 +23,7 @@ import { LeasePoll } from './lease-poll.js'
 import { MissingLogCheck } from './log-check.js'
 import { LogWriter, type StoredLog } from './log-writer.js'
 import { type ArchiverMetrics, archiverMetrics } from './metrics.js'
+import { PlainCheck, type PlainCheckOptions } from './plain-check.js'
 import { prune } from './prune.js'
 import { type ArchiveResumePoint, findResumePoint } from './resume.js'
 import { type ArchivePosition, ArchiverSession, type AuthState, ArchiveGapError } from './session.js'
@@ -31,6 +32,10 @@ export interface ArchiverOptions {
   readonly store: ArchiveStore
   /** The store encrypts what it writes. */
   readonly encrypts: boolean
+  /** Given unless the store encrypts, or the operator has chosen plain text. */
+  readonly plainCheck?: PlainCheckOptions | undefined
+  /** Called at the start if the archive has files, and after each full snapshot. */
+  readonly onFiles?: () => void
   readonly clock: Clock
   readonly logger: Logger
   readonly metrics: LabelledMetrics
@@ -71,6 +76,7 @@ export class Archiver {
   readonly #clockJump: ClockJumpDetector
   readonly #clusterCheck: SameClusterCheck
   readonly #keyCheck: ArchiveKeyCheck | undefined
+  readonly #plainCheck: PlainCheck | undefined
   /** Timeline that must not be continued, and the reason. */
   #locked: { readonly timeline: string; readonly reason: string } | undefined
   /** Aborts the current `ArchiverSession`. The archiver then starts another, unless it is stopping. */
@@ -124,6 +130,11 @@ export class Archiver {
     this.#keyCheck = options.encrypts
       ? new ArchiveKeyCheck({ store, clock, logger, metrics, signal, onLocked })
       : undefined
+    const onPlain = (problem: string): void => {
+      this.#metrics.health.set('unencrypted', problem)
+      logger.error('backup: the archive continues in plain text', { place: store.location, problem })
+    }
+    this.#plainCheck = options.plainCheck && new PlainCheck(options.plainCheck, onPlain)
     metrics.gaugeFrom(
       'quorate_backup_lag_seconds',
       'Time of changes that are not in the archive yet.',
@@ -142,6 +153,10 @@ export class Archiver {
    */
   async open(): Promise<void> {
     const resumed = await findResumePoint(this.#options.store, this.#options.encrypts)
+    if (resumed.hasFiles) {
+      this.#plainCheck?.noteExists()
+      this.#options.onFiles?.()
+    }
     const checks = this.#keyCheck?.run(() => (this.#position ?? resumed.position)?.timeline)
     this.#running = Promise.all([
       this.#runSessions(resumed),
@@ -254,6 +269,7 @@ export class Archiver {
         leases,
         lag: this.#lag,
         leaseIntervalMs,
+        plainCheck: this.#plainCheck,
         position,
         newTimeline,
         signal: this.#session.signal,
@@ -268,6 +284,7 @@ export class Archiver {
           })
           position = this.#position = reached
           this.#following = session
+          this.#plainCheck?.noteExists()
           isFollowing = true
           this.#metrics.health.set('unproven_member', undefined)
           if (isLocked()) this.#session.abort()
@@ -344,7 +361,10 @@ export class Archiver {
       },
       isStopping: () => this.#onArchived !== undefined,
       prune: () => this.#prune(),
-      onSaved: () => this.#keyCheck?.noteFull(),
+      onSaved: () => {
+        this.#keyCheck?.noteFull()
+        this.#options.onFiles?.()
+      },
       signal: this.#stopping.signal,
     })
   }

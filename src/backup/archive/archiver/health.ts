@@ -5,7 +5,7 @@ import type { Gauge, LabelledMetrics } from '../../../env/index.js'
 
 export const NO_SNAPSHOT = 'the archive has no full snapshot from which its newest changes can be restored'
 
-type Reason = 'no_snapshot' | 'snapshot_failed' | 'log_failed' | 'unproven_member'
+type Reason = 'no_snapshot' | 'snapshot_failed' | 'log_failed' | 'unproven_member' | 'unencrypted'
 
 export class ArchiverHealth {
   readonly #gauge: (reason: Reason) => Gauge
@@ -17,10 +17,12 @@ export class ArchiverHealth {
     this.set('snapshot_failed', undefined)
     this.set('log_failed', undefined)
     this.set('unproven_member', undefined)
+    this.set('unencrypted', undefined)
   }
 
+  /** Leaves out `unencrypted`: that backup works, and a failed probe would only have it restarted. */
   get problems(): string[] {
-    return [...this.#problems.values()]
+    return [...this.#problems].filter(([reason]) => reason !== 'unencrypted').map(([, problem]) => problem)
   }
 
   get reasons(): string[] {

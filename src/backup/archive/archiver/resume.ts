@@ -14,6 +14,7 @@ import type { ArchivePosition } from './session.js'
 export interface ArchiveResumePoint {
   /** End of the archive; undefined if it is empty or cannot be continued. */
   readonly position: ArchivePosition | undefined
+  readonly hasFiles: boolean
   /** Reason why the archive cannot be continued. */
   readonly gap: string | undefined
   readonly leases: ReadonlyMap<LeaseId, number>
@@ -53,19 +54,21 @@ export const findResumePoint = async (store: ArchiveStore, encrypts: boolean): P
     newestMs = timeMs
   }
   const leases = new Map<LeaseId, number>()
-  if (newest === undefined) return { position: undefined, gap, leases }
+  const hasFiles = archive.timelines.length > 0
+  if (newest === undefined) return { position: undefined, hasFiles, gap, leases }
   const { timeline, scan, to } = newest
   const full = timeline.fulls.at(-1)
   try {
     if (full !== undefined) await findCoveringLogs(archive, timeline, full, to)
   } catch (error) {
     if (!(error instanceof NotInArchive || (encrypts && error instanceof KeyRefused))) throw error
-    return { position: undefined, gap: error.message, leases }
+    return { position: undefined, hasFiles, gap: error.message, leases }
   }
   for (const listing of scan.listings) applyListing(leases, listing)
   const revisions = new RevisionJoiner(to, scan.digest)
   return {
     position: { timeline: timeline.id, cluster: scan.cluster!, revisions },
+    hasFiles,
     gap: undefined,
     leases,
     logs: timeline.logs,

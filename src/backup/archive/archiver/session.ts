@@ -12,6 +12,7 @@ import type { ArchiveLag } from './lag.js'
 import type { LeasePoll } from './lease-poll.js'
 import type { LogWriter } from './log-writer.js'
 import type { ArchiverMetrics } from './metrics.js'
+import type { PlainCheck } from './plain-check.js'
 
 const { AuthService, ClusterService, KVService, WatchService } = etcdserverpb
 
@@ -53,6 +54,7 @@ export interface SessionOptions {
   readonly leases: LeasePoll
   readonly lag: ArchiveLag
   readonly leaseIntervalMs: number
+  readonly plainCheck?: PlainCheck | undefined
   /** Position to continue from; undefined starts a new timeline at the cluster's current revision. */
   readonly position: ArchivePosition | undefined
   readonly newTimeline: () => string
@@ -126,6 +128,7 @@ export class ArchiverSession {
     const end = (): void => this.#end(undefined)
     signal.addEventListener('abort', end)
     try {
+      await this.#checkPlain()
       const position = await this.#enter()
       const parts = [this.#watch(position), this.#askHead(), this.#askMembers(), this.#listLeases()]
       await Promise.all(parts.map((part) => part.catch((error: unknown) => this.#end(error))))
@@ -276,8 +279,15 @@ export class ArchiverSession {
       const urls = members.filter(({ isLearner }) => !isLearner).flatMap(({ clientUrls }) => clientUrls)
       onMembers(urls.sort())
       await this.askAuth()
+      // Behind a proxy, the session outlasts the restart in which a member becomes encrypted.
+      await this.#checkPlain()
       await pause(clock, MEMBERS_EVERY_MS, this.#ended.signal)
     }
+  }
+
+  async #checkPlain(): Promise<void> {
+    const { plainCheck, member } = this.#options
+    if (plainCheck !== undefined) await this.#behindEvents(() => plainCheck.check(member, this.#ended.signal))
   }
 
   /** Asks for the state of authentication, and passes it to `onAuth`. Fails at once if the session has ended. */

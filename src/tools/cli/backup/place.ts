@@ -12,6 +12,7 @@ import { encryptionKeysFromFlags } from '../common/encryption-keys.js'
 import { fileError, isDirectory } from '../common/file-error.js'
 import { type Flag, type FlagValues, textFlag } from '../common/flags.js'
 import { CommandFailed, badArguments } from '../common/run.js'
+import { refuseVanishedArchive } from './known-archive.js'
 
 const HELP = 'directory of the archive, or s3://bucket/prefix (required)'
 export const FROM_FLAG: Flag = textFlag('from', '', HELP)
@@ -34,6 +35,7 @@ const prepareTarget = async (flags: FlagValues, writer: string, logger: Logger):
   }
   refuseUrl(flags.text(TO_FLAG.name))
   await checkDirectory(TO_FLAG.name, path)
+  await refuseVanishedArchive(path)
   const store = new DirectoryStore({ fs: nodeFileSystem(), path, writer })
   try {
     await store.prepare(logger)

@@ -21,8 +21,9 @@ import { metricsPage, refusingForeignPages, type HttpHandler } from '../../../ap
 import { MetricsRegistry } from '../../../telemetry/metrics/index.js'
 import { CONNECTION_FLAGS, connectionFromFlags, openEndpoints, tlsFromFlags } from '../common/connection.js'
 import { ENCRYPTION_KEYS_FLAG } from '../common/encryption-keys.js'
-import { type FlagValues, TIMER_MAX_MS, durationFlag, textFlag } from '../common/flags.js'
-import { type Subcommand, badArguments, refuseArguments } from '../common/run.js'
+import { type FlagValues, TIMER_MAX_MS, boolFlag, durationFlag, textFlag } from '../common/flags.js'
+import { CommandFailed, type Subcommand, badArguments, refuseArguments } from '../common/run.js'
+import { rememberArchive } from './known-archive.js'
 import { openArchiveToWrite, TO_FLAG } from './place.js'
 
 const KEYS_VARIABLE = 'QUORATE_ENCRYPTION_KEYS'
@@ -37,6 +38,7 @@ export const run: Subcommand = {
     textFlag('endpoints', '127.0.0.1:2379', 'comma-separated members, preferably several; others are discovered'),
     TO_FLAG,
     ENCRYPTION_KEYS_FLAG,
+    boolFlag('allow-unencrypted', 'write a plain archive even of a cluster that encrypts its data'),
     ...CONNECTION_FLAGS,
     durationFlag('keepalive-time', '10s', 'interval of keepalive pings'),
     durationFlag('full-every', '24h', 'interval of full snapshots'),
@@ -66,14 +68,14 @@ export const run: Subcommand = {
     const writer = randomId()
     const store = await openArchiveToWrite(flags, writer, logger)
     const keyFile = flags.text(ENCRYPTION_KEYS_FLAG.name)
-    if (keyFile === '' && mentionsKeys(flags)) {
-      logger.warn(
-        `backup: the archive is not encrypted; to encrypt it, name a key file in --${ENCRYPTION_KEYS_FLAG.name} or ETCDCTL_${KEYS_VARIABLE}`,
-      )
-    }
+    let onRefused: (message: string) => void = () => undefined
+    const refusal = new Promise<string>((resolve) => (onRefused = resolve))
+    const isSettled = keyFile !== '' || flags.isOn('allow-unencrypted')
     const archiver = new Archiver({
       store,
       encrypts: keyFile !== '',
+      plainCheck: isSettled ? undefined : { expectsKeys: mentionsKeys(flags), onRefused },
+      onFiles: () => void rememberArchive(store.location, logger),
       clock: systemClock,
       logger,
       metrics,
@@ -98,15 +100,17 @@ export const run: Subcommand = {
     setUpProcess()
     // Keep the process alive while it has no connection. The archiver's own timers do not.
     const alive = setInterval(() => undefined, TIMER_MAX_MS)
-    await new Promise<void>((resolve) => {
-      onStopSignal(logger, async () => {
-        await archiver.close()
-        await stopWatchingKeys?.()
-        metricsServer?.close()
-        clearInterval(alive)
-        resolve()
-      })
-    })
+    const close = async (): Promise<void> => {
+      await archiver.close()
+      await stopWatchingKeys?.()
+      metricsServer?.close()
+      clearInterval(alive)
+    }
+    const stopped = new Promise<void>((resolve) => onStopSignal(logger, () => close().then(resolve)))
+    const refused = await Promise.race([stopped, refusal])
+    if (refused === undefined) return
+    await close()
+    throw new CommandFailed(refused)
   },
 }
 
