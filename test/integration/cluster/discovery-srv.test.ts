@@ -16,6 +16,7 @@ import { Workbench } from '../../support/workbench.js'
 const DOMAIN = 'quorate.test'
 const MIXED = 'mixed.test'
 const SECURE = 'secure.test'
+const BOTH = 'both.test'
 const AUTO = 'auto.test'
 const AUTO_RECORDS = `_etcd-server._tcp.${AUTO}`
 /** All hosts are on the loopback interface, each with its own address. */
@@ -41,6 +42,8 @@ const ZONE: Zone = {
     [AUTO_RECORDS]: recordsOf(AUTO, 2380),
     [`_etcd-server._tcp.${DOMAIN}`]: recordsOf(DOMAIN, 2380),
     [`_etcd-client._tcp.${DOMAIN}`]: recordsOf(DOMAIN, 2379),
+    [`_etcd-client._tcp.${BOTH}`]: [{ host: 'a.quorate.test', port: 2379 }],
+    [`_etcd-client-ssl._tcp.${BOTH}`]: [{ host: 'a.quorate.test', port: 2378 }],
     [`_etcd-server-blue._tcp.${MIXED}`]: recordsOf(MIXED, 2380),
     [`_etcd-server-ssl._tcp.${SECURE}`]: recordsOf(SECURE, 2380),
   },
@@ -110,6 +113,22 @@ t.test('discovers by SRV records', { skip: missingOwnNetwork() }, async (t) => {
     ])
     await own.exited
     t.match(own.stdout, /^(?:http:\/\/[abc]\.quorate\.test:2379 is healthy.*\n){3}$/, own.stderr)
+
+    // Authentication is off, so a command succeeds exactly if it has sent its login.
+    const login = async (...args: string[]): Promise<string> => {
+      const child = run(main, [...mainArgs, 'get', 'k', '--print-value-only', '--user=u:p', ...args])
+      await child.exited
+      return child.stdout || child.stderr
+    }
+    const patient = ['--dial-timeout=60s', '--command-timeout=60s']
+    const [plain, mixed, wanted, asked] = await Promise.all([
+      login('-d', DOMAIN, ...patient),
+      login('-d', BOTH),
+      login('-d', DOMAIN, '--insecure-transport=false'),
+      login('-d', BOTH, '--endpoints=http://a.quorate.test:2379', ...patient),
+    ])
+    t.same([plain, asked], ['v\n', 'v\n'])
+    for (const text of [mixed, wanted]) t.match(text, /it has no TLS, so it gets no password/)
 
     const flags = [flag, '--insecure-discovery', `--listen-addr=${listenAddr}`]
     const gateway = run(main, [...mainArgs, 'gateway', 'start', ...flags])

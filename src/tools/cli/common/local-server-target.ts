@@ -60,7 +60,7 @@ export interface ChosenServers {
 export const givenServers = (endpoints: readonly string[], options: CliConnectionOptions): ChosenServers => ({
   endpoints,
   options,
-  others: { ...options, given: endpoints },
+  others: { ...options, given: options.given ?? endpoints },
   isAnonymous: false,
 })
 

@@ -68,7 +68,8 @@ export async function serversFromFlags(flags: FlagValues, stdin?: StdinReader): 
     ...(IS_ETCDCTL && basic.user === undefined && timeoutMs < Infinity && { dialTimeoutMs: timeoutMs }),
   }
   const found = flags.text('discovery-srv') === '' ? [] : await discovered(flags)
-  const endpoints = found.length > 0 ? found : givenEndpoints(flags)
+  if (found.length > 0) return givenServers(found, { ...options, given: askedFor(found, options, flags) })
+  const endpoints = givenEndpoints(flags)
   if (endpoints.length > 0) return givenServers(endpoints, options)
   // An empty --endpoints, as from an unset variable, must not fall back to the default, which may be another cluster.
   if (IS_ETCDCTL) throw new CommandFailed('etcdclient: no available endpoints', Exit.noConnection)
@@ -90,6 +91,16 @@ export function givenEndpoints(flags: FlagValues): string[] {
     return items.join() === '' ? [] : items.map((item) => item.trim())
   })
 }
+
+/**
+ * Returns the endpoints that count as the user's own for `isTlsDowngrade`. An `http` record is learned, like a member's
+ * URL: it gets no password if the user has TLS settings, or the domain offers TLS, unless it is in `--endpoints`.
+ */
+const askedFor = (found: readonly string[], { tls }: CliConnectionOptions, flags: FlagValues): string[] => [
+  ...flags.list('endpoints'),
+  ...found.filter((url) => url.startsWith('https:')),
+  ...(tls === undefined ? [] : [`https://${flags.text('discovery-srv')}`]),
+]
 
 async function discovered(flags: FlagValues): Promise<string[]> {
   const { discoverEndpoints, discoveryOf } = await import('../tcp-gateway/discover.js')
