@@ -1,4 +1,5 @@
 // What a real browser can do with a member: for the status page at each kind of address, and for a foreign page.
+import { request } from 'node:http'
 import t from 'tap'
 import { serve } from '#support/api/http.js'
 import { containing, matches } from '#support/match.js'
@@ -75,6 +76,19 @@ t.test('serves its own page, and no foreign one', { skip: missingBrowser }, asyn
     t.equal(await fetched('/members', disguised), 403)
   })
 
+  await t.test('behind a proxy that hides the name, the page itself names the value for --cors', async (t) => {
+    const proxy = await serve(t, (asked, response) => {
+      const headers = { ...asked.headers, host: first.endpoint, connection: 'close' }
+      const passed = request(first.clientUrl + asked.url, { method: asked.method, headers }, (answer) =>
+        answer.pipe(response.writeHead(answer.statusCode!, answer.headers)),
+      )
+      asked.pipe(passed.on('error', () => response.destroy()))
+    })
+    await browser.open(`http://${NAME}:${proxy.port}/ui`)
+    matches(t, await browser.waitForText(/--cors=/), containing(`--cors=http://${NAME}:${proxy.port}`))
+    await browser.open('about:blank')
+  })
+
   await t.test('the status page shows all members at a client URL and at localhost', async (t) => {
     for (const origin of [first.clientUrl, `http://localhost:${client}`]) {
       await showsAllMembers(origin)
@@ -108,7 +122,7 @@ t.test('serves its own page, and no foreign one', { skip: missingBrowser }, asyn
     await cluster.leader()
     await showsAllMembers(unlisted)
     await browser.open(`${named}/ui`)
-    await browser.waitForText(/No details from m1/)
+    await browser.waitForText(/m2 serves this page/)
     await browser.open(foreignUrl)
     t.equal(await fetched(`${second.clientUrl}/v3/kv/range`, { method: 'POST', body: ALL }), 200)
     t.equal(await opensSocket(second.clientUrl), true)
