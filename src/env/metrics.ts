@@ -38,6 +38,8 @@ export interface LabelledMetrics extends Metrics {
     buckets: readonly number[],
     labels: readonly string[],
   ): (...values: string[]) => Histogram
+  /** Removes every series in which `label` has this value. Instruments that callers still hold count unseen. */
+  forget(label: string, value: string): void
 }
 
 const nothing = { inc: () => undefined, set: () => undefined, observe: () => undefined }
@@ -50,4 +52,5 @@ export const noMetrics: LabelledMetrics = {
   counters: () => () => nothing,
   gauges: () => () => nothing,
   histograms: () => () => nothing,
+  forget: () => undefined,
 }

@@ -62,9 +62,11 @@ export class PlacementReport {
   /** Updates the metric and the status. `bad` are the running voters to which this leader has a bad link. */
   onLinks(bad: readonly Voter[]): void {
     if (bad.length === 0 && this.#bad.length === 0) return
-    for (const id of this.#bad) this.#isBad(hexId(id)).set(0)
+    // Setting the gauge of a removed member would bring back a series that nothing removes again.
+    const isListed = (id: MemberId): boolean => this.#parts.membership.get(id) !== undefined
+    for (const id of this.#bad.filter(isListed)) this.#isBad(hexId(id)).set(0)
     this.#bad = bad.map(({ id }) => id)
-    for (const id of this.#bad) this.#isBad(hexId(id)).set(1)
+    for (const id of this.#bad.filter(isListed)) this.#isBad(hexId(id)).set(1)
     this.#parts.eventHistory.waits(TASK, bad.length === 0 ? undefined : this.#textOf(bad))
   }
 

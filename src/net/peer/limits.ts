@@ -101,8 +101,8 @@ export const PEER_LIMITS = {
    */
   strangerUrls: 8,
   strangerUrlChars: 512,
-  /** Maximum number of members with their own metric labels since the process started. Further ones share the ID 0. */
-  measuredMembers: 256,
+  /** Maximum number of senders outside the member list with their own metric labels. Further ones share the ID 0. */
+  measuredStrangers: 16,
   /**
    * Maximum number of pending queries to one member; below the 1,024 streams that it accepts. Beyond:
    * `PeerUnavailable`.

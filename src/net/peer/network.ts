@@ -198,6 +198,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkInspector, NetworkHooks
     const wanted = new Map(peers.map((peer) => [peer.id, peer] as const))
     wanted.delete(options.memberId)
     for (const id of removed) wanted.delete(id)
+    this.#context.metrics.setMembers([...wanted.keys()], this.#removed)
     for (const peer of [...this.#peers.values()]) {
       if (wanted.has(peer.id) || (peer.isStranger && !this.#removed.has(peer.id))) continue
       this.#peers.delete(peer.id)

@@ -1,32 +1,58 @@
 // etcd's metrics of the network between members.
 
 import { type MemberId, NO_MEMBER, hexId } from '../../base/index.js'
-import { type LabelledMetrics, exponentialBuckets } from '../../env/index.js'
+import { type LabelledMetrics, exponentialBuckets, noMetrics } from '../../env/index.js'
 import { PEER_LIMITS } from './limits.js'
 
 /** Metrics of one other member. */
 export type PeerInstruments = Readonly<ReturnType<ReturnType<typeof registerFamilies>>>
 
+/** Labels that hold the ID of another member. */
+const PEER_LABELS = ['To', 'From', 'Remote']
+
 export class PeerMetrics {
+  readonly #metrics: LabelledMetrics
   readonly #of: (id: MemberId) => PeerInstruments
+  /** Instruments of removed members: their last messages must not bring their series back. */
+  readonly #unseen: PeerInstruments
   readonly #known = new Map<MemberId, PeerInstruments>()
+  #listed: ReadonlySet<MemberId> = new Set()
+  #removed: ReadonlySet<MemberId> = new Set()
 
   constructor(metrics: LabelledMetrics, self: MemberId) {
+    this.#metrics = metrics
     this.#of = registerFamilies(metrics, self)
+    this.#unseen = registerFamilies(noMetrics, self)(NO_MEMBER)
+  }
+
+  /** Takes the member list, and drops the series of removed members. Differs: etcd keeps them until it restarts. */
+  setMembers(listed: readonly MemberId[], removed: ReadonlySet<MemberId>): void {
+    this.#listed = new Set(listed)
+    this.#removed = removed
+    for (const id of this.#known.keys()) {
+      if (!removed.has(id)) continue
+      this.#known.delete(id)
+      for (const label of PEER_LABELS) this.#metrics.forget(label, hexId(id))
+    }
   }
 
   /**
-   * Returns the metrics for one peer, which must be in the member list or have passed the handshake. Beyond
-   * `PEER_LIMITS.measuredMembers`, new peers share the metrics of ID 0.
+   * Returns the metrics for one peer. A sender outside the member list chooses its own ID, so beyond
+   * `PEER_LIMITS.measuredStrangers` those share the metrics of ID 0.
    */
   of(id: MemberId): PeerInstruments {
-    let known = this.#known.get(id)
-    if (known === undefined) {
-      if (this.#known.size >= PEER_LIMITS.measuredMembers && id !== NO_MEMBER) return this.of(NO_MEMBER)
-      known = this.#of(id)
-      this.#known.set(id, known)
+    return this.#known.get(id) ?? this.#add(id)
+  }
+
+  #add(id: MemberId): PeerInstruments {
+    if (this.#removed.has(id)) return this.#unseen
+    if (id !== NO_MEMBER && !this.#listed.has(id)) {
+      const strangers = [...this.#known.keys()].filter((known) => !this.#listed.has(known))
+      if (strangers.length >= PEER_LIMITS.measuredStrangers) return this.of(NO_MEMBER)
     }
-    return known
+    const instruments = this.#of(id)
+    this.#known.set(id, instruments)
+    return instruments
   }
 }
 

@@ -1,6 +1,6 @@
 // Metrics whose values are read from the running member at each scrape.
 
-import { hexId } from '../../base/index.js'
+import { hexId, memberId } from '../../base/index.js'
 import { SERVER_VERSION, type ServerConfig } from '../config/index.js'
 import { addServerInfoMetrics, type MetricsRegistry } from '../../telemetry/metrics/index.js'
 import type { Member } from '../../member/index.js'
@@ -11,6 +11,7 @@ export function addServerGauges(metrics: MetricsRegistry, config: ServerConfig, 
   const { hub } = member.watches
   const gauge = (name: string, read: () => number): void => metrics.gaugeFrom(name, '', read)
   const counter = (name: string, read: () => number): void => metrics.counterFrom(name, '', read)
+  const addSeries = seriesAdder(metrics, member)
   gauge('etcd_server_proposals_committed_total', () => member.committedIndex)
   gauge('etcd_server_proposals_applied_total', () => member.applied.index)
   gauge('etcd_server_proposals_pending', () => member.pendingProposals)
@@ -39,19 +40,19 @@ export function addServerGauges(metrics: MetricsRegistry, config: ServerConfig, 
     const lag = 'Upper bound of the age of the state of this read replica; 0 on a voter.'
     metrics.gaugeFrom('quorate_learner_lag_seconds', lag, () => member.lagMs / 1000)
   }
-  addSeries(metrics, 'quorate_etcd_members', 'etcd members in the cluster: 1, and 0 for former ones.', ['Remote'], () =>
+  addSeries('quorate_etcd_members', 'etcd members in the cluster: 1, and 0 for former ones.', ['Remote'], () =>
     member.cluster.etcdMembers.ids().map((id) => [[hexId(id)], 1]),
   )
   addFacts(metrics, config, member)
   const progress = 'Index up to which a member has the log, as the leader knows it; 0 on others.'
-  addSeries(metrics, 'quorate_raft_match_index', progress, ['To'], () =>
+  addSeries('quorate_raft_match_index', progress, ['To'], () =>
     member.peerProgress.map(({ id, match }) => [[hexId(id)], match]),
   )
-  addSeries(metrics, 'etcd_debugging_server_alarms', '', ['server_id', 'alarm_type'], () =>
-    member.state.alarms.list().map(({ memberId, alarm }) => [[hexId(memberId), alarmName(alarm)], 1]),
+  addSeries('etcd_debugging_server_alarms', '', ['server_id', 'alarm_type'], () =>
+    member.state.alarms.list().map(({ memberId: id, alarm }) => [[hexId(id), alarmName(alarm)], 1]),
   )
   // The known peers include this member.
-  addSeries(metrics, 'etcd_network_known_peers', '', ['Local', 'Remote'], () =>
+  addSeries('etcd_network_known_peers', '', ['Local', 'Remote'], () =>
     member.state.membership.members().map(({ id }) => [[hexId(member.id), hexId(id)], 1]),
   )
 }
@@ -76,24 +77,29 @@ const wholeStages = ({ flags }: ServerConfig) => [
   { name: 'AllBeta', stage: 'BETA', enabled: flags['feature-gates'].get('AllBeta') === true },
 ]
 
-/** Adds a labelled gauge. `read` returns its current series at each scrape; series that have disappeared report 0. */
-function addSeries(
-  metrics: MetricsRegistry,
-  name: string,
-  help: string,
-  labelNames: readonly string[],
-  read: () => readonly (readonly [labels: string[], value: number])[],
-): void {
-  const gauges = metrics.gauges(name, help, labelNames)
-  const known = new Map<string, string[]>()
-  metrics.beforeRender(() => {
-    for (const labels of known.values()) gauges(...labels).set(0)
-    for (const [labels, value] of read()) {
-      known.set(labels.join(), labels)
-      gauges(...labels).set(value)
-    }
-  })
-}
+/** Series of one gauge that report 0 after their subject has gone. A caller can raise an alarm for any ID. */
+const ENDED_SERIES_MAX = 64
+
+type Series = readonly [labels: string[], value: number]
+
+/**
+ * Returns a function that adds a gauge with member IDs among its labels. `read` returns its current series at each
+ * scrape. Series that have disappeared report 0, as in etcd, until their member is removed.
+ */
+const seriesAdder =
+  (metrics: MetricsRegistry, member: Member) =>
+  (name: string, help: string, labelNames: readonly string[], read: () => readonly Series[]): void => {
+    const isRemoved = (label: string): boolean =>
+      /^[\da-f]+$/.test(label) && member.state.membership.isRemoved(memberId(BigInt(`0x${label}`)))
+    let shown: readonly Series[] = []
+    metrics.seriesFrom(name, help, 'gauge', labelNames, () => {
+      const current = read()
+      const keys = new Set(current.map(([labels]) => labels.join()))
+      const ended = shown.filter(([labels]) => !keys.has(labels.join()) && !labels.some(isRemoved))
+      shown = [...current, ...ended.slice(0, ENDED_SERIES_MAX).map(([labels]): Series => [labels, 0])]
+      return shown
+    })
+  }
 
 /** Name of an alarm as in etcd's messages. */
 export const alarmName = (alarm: number): string =>

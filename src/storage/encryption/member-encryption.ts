@@ -114,10 +114,17 @@ export class MemberEncryption {
     for (const id of keyring.keyIds) opens(id).set(1)
     const help = 'Data keys in the keyring; more than 1 while files need an older one.'
     metrics.gaugeFrom('quorate_encryption_data_keys', help, () => keyring.fingerprints.length)
+    let retired: readonly string[] = []
     const endWatch = await watchKeyFile(this.#keyFile, this.#parts, async (keys) => {
       const before = keyring.keyIds
       await keyring.useKeys(keys)
-      for (const id of before) opens(id).set(0)
+      const dropped = before.filter((id) => !keyring.keyIds.includes(id))
+      // Only the keys that were dropped last report 0, or each rotation would leave a series.
+      if (dropped.length > 0) {
+        for (const id of retired) metrics.forget('id', id)
+        retired = dropped
+      }
+      for (const id of dropped) opens(id).set(0)
       for (const id of keyring.keyIds) opens(id).set(1)
     })
     const oldKeys = new OldDataKeys(keyring, this.#directories, this.#parts)

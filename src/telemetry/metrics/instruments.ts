@@ -145,6 +145,13 @@ export class MetricFamily<C extends MetricCell> implements FamilyDescription {
     return cell
   }
 
+  forget(label: string, value: string): void {
+    if (!this.labelNames.includes(label)) return
+    const pair = `,${label}="${escapeLabel(value)}",`
+    for (const labels of this.#cells.keys()) if (`,${labels},`.includes(pair)) this.#cells.delete(labels)
+    this.#order = undefined
+  }
+
   clear(): void {
     this.#cells.clear()
     this.#order = undefined

@@ -73,6 +73,10 @@ export class MetricsRegistry implements LabelledMetrics {
     return (...values) => family.cell(...values)
   }
 
+  forget(label: string, value: string): void {
+    for (const family of this.#families.values()) family.forget(label, value)
+  }
+
   /** Adds a counter whose value is read when metrics are collected: it must never decrease. */
   counterFrom(name: string, help: string, read: () => number): void {
     this.#family(name, help, 'counter', []).cell().read = read

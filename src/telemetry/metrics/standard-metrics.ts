@@ -68,7 +68,7 @@ const NETWORK: Readonly<Record<string, StandardMetric>> = {
   etcd_network_peer_sent_failures_total: counter('Failures of sending to peers.', 'To'),
   etcd_network_peer_received_failures_total: counter('Failures of receiving from peers.', 'From'),
   etcd_network_peer_round_trip_time_seconds: histogram('Round trip to peers.', exp(0.0001, 2, 16), 'To'),
-  etcd_network_known_peers: gauge('1 for members of the cluster, 0 for removed ones.', 'Local', 'Remote'),
+  etcd_network_known_peers: gauge('1 for members of the cluster.', 'Local', 'Remote'),
   etcd_network_active_peers: gauge('1 for connected peers.', 'Local', 'Remote'),
   etcd_network_disconnected_peers_total: counter('Lost connections to peers.', 'Local', 'Remote'),
   etcd_network_server_stream_failures_total: counter('Failures of streams to clients.', 'Type', 'API'),

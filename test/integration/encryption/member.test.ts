@@ -82,6 +82,16 @@ t.test('the rotation of docs/operating/encryption.md', async (t) => {
   run(example('docs/operating/encryption.md', '(umask 077; grep'))
   await shows('quorate_encryption_key{id="first"} 0')
   await shows('quorate_encryption_reload_failing 0')
+  const second = readFileSync(keys, 'utf8')
+  const third = second.replace('second', 'third')
+  for (const [text, line] of [
+    [third + second, '{id="third"} 1'],
+    [second, '{id="third"} 0'],
+  ] as const) {
+    writeFileSync(keys, text)
+    await shows(`quorate_encryption_key${line}`)
+  }
+  t.notMatch(await (await fetch(`${member.clientUrl}/metrics`)).text(), /id="first"/, 'older keys leave no series')
   await member.kill()
   await member.start()
   t.same(await secrets.lostOn(member), [])

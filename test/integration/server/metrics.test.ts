@@ -3,6 +3,7 @@ import { get } from 'node:http'
 import t from 'tap'
 import { unusedMetricReason } from '#src/telemetry/metrics/index.js'
 import { GrpcClient } from '../../support/grpc-client.js'
+import { freePort } from '../../support/ports.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
@@ -100,4 +101,29 @@ t.test('callers cannot add series without bound', async (t) => {
     found.get(`etcd_server_client_requests_total{client_api_version="${version}",type="unary"}`)
   t.same(['mine-0', 'other', '3.5'].map(countOf), [2, 9, 1])
   t.equal([...found.keys()].filter((name) => name.includes('mine-')).length, 32)
+})
+
+t.test('removed members and ended alarms leave a bounded number of series', async (t) => {
+  const server = await new Workbench(t).start('quorate')
+  const call = async (path: string, body: object): Promise<{ member?: { ID: string } }> => {
+    const response = await fetch(`${server.url}/v3/${path}`, { method: 'POST', body: JSON.stringify(body) })
+    if (!response.ok) throw new Error(`${path}: ${await response.text()}`)
+    return (await response.json()) as { member?: { ID: string } }
+  }
+  const seriesWith = async (text: string): Promise<string[]> =>
+    [...(await scrape(server.url)).keys()].filter((series) => series.includes(text))
+
+  const peerURLs = [`http://127.0.0.1:${await freePort()}`]
+  const { ID } = (await call('cluster/member/add', { peerURLs, isLearner: true })).member!
+  const label = `="${BigInt(ID).toString(16)}"`
+  await waitFor('the series of the learner', async () => (await seriesWith(label)).length > 50)
+  await call('cluster/member/remove', { ID })
+  await waitFor('no series of the learner', async () => (await seriesWith(label)).length === 0)
+
+  const ids = Array.from({ length: 70 }, (_, i) => String(i + 1))
+  for (const action of ['ACTIVATE', 'DEACTIVATE']) {
+    await Promise.all(ids.map((memberID) => call('maintenance/alarm', { action, memberID, alarm: 'NOSPACE' })))
+    t.equal((await seriesWith('etcd_debugging_server_alarms')).length, action === 'ACTIVATE' ? 70 : 64)
+  }
+  t.same(await seriesWith(label), [], 'they do not come back')
 })

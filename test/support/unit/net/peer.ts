@@ -46,6 +46,7 @@ export class TestMetrics implements LabelledMetrics {
   counters = this.#family
   gauges = this.#family
   histograms = this.#family
+  forget = () => undefined
 }
 
 export class TestLog implements Logger {
