@@ -3,7 +3,7 @@
 
 import { NO_INDEX, NO_MEMBER, clusterId, errorCode, errorText } from '../base/index.js'
 import { type LookupHost, type ServerConfig, joinProblem, newClusterProblem } from './config/index.js'
-import { readRootPassword } from './auth/password-file.js'
+import { rootPasswordReader } from './auth/password-file.js'
 import { readLimits } from './wiring/limits.js'
 import { openClientTls, openPeerTls } from './ports/tls.js'
 import { startFailure } from './start-failed.js'
@@ -124,8 +124,7 @@ async function steadySurvey(dataDir: DiskDataDir, settings: StartSettings): Prom
 async function fileProblem(config: ServerConfig, env: ForecastEnvironment): Promise<string | undefined> {
   const { client, peer } = config.tls
   try {
-    if (config.flags['quorate-root-password-file'] !== '')
-      await readRootPassword(env.fs, config.flags['quorate-root-password-file'])
+    await rootPasswordReader(config, env.fs)?.()
     await readLimits(config, env)
     // Skip the check with auto-TLS, because it would write certificates.
     if (!peer.autoTls) await openPeerTls(config, env)

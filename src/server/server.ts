@@ -14,7 +14,7 @@ import { CertificateExpiry } from './ports/certificate-expiry.js'
 import { ClusterChoice } from './wiring/cluster-choice.js'
 import { serveClients } from './wiring/clients.js'
 import type { ServerEnvironment } from './environment.js'
-import { readRootPassword } from './auth/password-file.js'
+import { rootPasswordReader } from './auth/password-file.js'
 import { LoggedEventHistory } from './event-history.js'
 import { readLimits } from './wiring/limits.js'
 import { openLogin } from './auth/login.js'
@@ -83,8 +83,7 @@ export class Server {
     const [given, report, eventHistory] = [this.#config, this.#report, this.#eventHistory]
     const [indexes, resources, { signal }] = [this.#indexes, this.#resources, this.#stop]
     // Everything that can fail because of a wrong flag comes first, before the data directory is changed.
-    const rootPasswordFile = given.flags['quorate-root-password-file']
-    const rootPassword = rootPasswordFile === '' ? undefined : await readRootPassword(this.#env.fs, rootPasswordFile)
+    const rootPassword = await rootPasswordReader(given, this.#env.fs)?.()
     const limits = await readLimits(given, this.#env)
     const onProgress = (): void => this.#noteProgress()
     const { openCatalogue } = this.#env

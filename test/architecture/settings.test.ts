@@ -9,7 +9,7 @@ import t from 'tap'
 import { type ServerConfig, UNKNOWN_PLATFORM, loadConfig } from '#src/server/config/index.js'
 import { GATE_SPECS } from '#src/server/config/feature-gates.js'
 import type { FlagEffect, FlagKind } from '#src/server/config/flag-row.js'
-import { FLAG_NAMES, type FlagName, flagDefinition } from '#src/server/config/flag-table.js'
+import { FLAG_NAMES, type FlagName, fileKeyOf, flagDefinition } from '#src/server/config/flag-table.js'
 import { repositoryRoot } from '../support/repository.js'
 
 /** Valid values other than the defaults, by type of the flag. */
@@ -32,6 +32,11 @@ const OTHER: Readonly<Record<Exclude<FlagKind, 'bool' | 'ignored'>, string>> = {
 }
 
 const audited = (...flags: string[]): string[] => ['output=file', ...flags].map((flag) => `--quorate-audit-${flag}`)
+
+const HTTPS = ['--listen-client-urls=https://127.0.0.1:7', '--advertise-client-urls=http://localhost:2379']
+const TLS = [...HTTPS, '--listen-peer-urls=https://127.0.0.1:8'].concat(
+  ['cert', 'key', 'trusted-ca'].flatMap((file) => [`--${file}-file=given`, `--peer-${file}-file=given`]),
+)
 
 /** Flags that need other flags with them. */
 const GIVEN: Partial<Record<FlagName, readonly string[]>> = {
@@ -184,8 +189,8 @@ const WHOLE: ReadonlySet<string> = new Set(['logging'])
  * Returns the settings that differ from the defaults, by their innermost name; a record that is passed on whole counts
  * as one.
  */
-const changedBy = (argv: readonly string[]): string[] =>
-  differences(initial, configOf(argv))
+const changedBy = (argv: readonly string[], base = initial): string[] =>
+  differences(base, configOf(argv))
     .filter(([name]) => name !== 'startFields' && name !== 'flags')
     .map((path) => path.find((name) => WHOLE.has(name)) ?? path.findLast((name) => declared.has(name)) ?? '')
 
@@ -210,10 +215,12 @@ t.test('every flag documented as working is read', async (t) => {
   for (const flag of FLAG_NAMES) {
     const { kind, initial: text, effect } = flagDefinition(flag)
     if (!works(effect) || WITHIN_CONFIG.has(flag) || kind === 'ignored') continue
-    const argv = GIVEN[flag] ?? [`--${flag}=${kind === 'bool' ? String(text !== 'true') : OTHER[kind]}`]
-    const changed = changedBy(argv)
+    // A flag of TLS is refused on a port that has none.
+    const base = fileKeyOf(flag)?.includes('-transport-security.') ? TLS : []
+    const argv = [...base, ...(GIVEN[flag] ?? [`--${flag}=${kind === 'bool' ? String(text !== 'true') : OTHER[kind]}`])]
+    const changed = changedBy(argv, configOf(base))
     // A deprecated flag sets its successor.
-    const flags = differences(initial.flags, configOf(argv).flags).map(([name]) => name as FlagName)
+    const flags = differences(configOf(base).flags, configOf(argv).flags).map(([name]) => name as FlagName)
     const isRead = flags.some(
       (name) => isReadByName(name) && (name === flag || flagDefinition(flag).successor !== undefined),
     )

@@ -16,7 +16,7 @@ const PKI = '/etc/kubernetes/pki/etcd'
 const MANIFEST = '/etc/kubernetes/manifests/etcd.yaml'
 
 /** The manifest that kubeadm writes for etcd 3.5. */
-const manifestOf = ({ name, address }: Node, cluster: readonly Node[]): string => {
+export const manifestOf = ({ name, address }: Node, cluster: readonly Node[]): string => {
   const [client, peer] = [`https://${address}:2379`, `https://${address}:2380`]
   const flags = {
     'advertise-client-urls': client,

@@ -1,8 +1,9 @@
-// Reads --quorate-root-password-file.
+// Reads the password of root, from --quorate-root-password-file or from ETCD_ROOT_PASSWORD.
 
 import { decodeStrictly, linesOf } from '../../base/index.js'
 import { PASSWORD_BYTES_MAX } from '../../core/auth/index.js'
 import type { FileSystem } from '../../env/index.js'
+import type { ServerConfig } from '../config/index.js'
 import { StartFailed } from '../start-failed.js'
 
 const FILE_BYTES_MAX = 64 * 1024
@@ -14,20 +15,40 @@ export interface PasswordFile {
   readonly refusal: StartFailed | undefined
 }
 
-const refused = (error: unknown): StartFailed =>
-  new StartFailed('failed to read --quorate-root-password-file', { error })
+type Files = Pick<FileSystem, 'readOperatorFile'>
+
+const VARIABLE = 'ETCD_ROOT_PASSWORD'
+
+const refused = (error: unknown, source?: string): StartFailed =>
+  new StartFailed(`failed to read ${source === VARIABLE ? VARIABLE : '--quorate-root-password-file'}`, { error })
+
+/** Returns a function that reads the password anew at each call; undefined if the member has none. */
+export function rootPasswordReader(
+  config: Pick<ServerConfig, 'flags' | 'rootPassword'>,
+  fs: Files,
+): (() => Promise<PasswordFile>) | undefined {
+  const path = config.flags['quorate-root-password-file']
+  if (path !== '') return () => readRootPassword(fs, path)
+  if (config.rootPassword === '') return undefined
+  // Like a file, a variable from a Kubernetes secret may end with a newline.
+  return async () => passwordIn(Buffer.from(config.rootPassword), VARIABLE)
+}
 
 /** @throws StartFailed */
-export async function readRootPassword(fs: Pick<FileSystem, 'readOperatorFile'>, path: string): Promise<PasswordFile> {
+export async function readRootPassword(fs: Files, path: string): Promise<PasswordFile> {
   const bytes = await fs.readOperatorFile(path, FILE_BYTES_MAX).catch((error: unknown) => {
     throw refused(error)
   })
+  return passwordIn(bytes, path)
+}
+
+function passwordIn(bytes: Uint8Array, source: string): PasswordFile {
   const text = decodeStrictly(bytes)
-  if (text.ok && /^(?:\r?\n)?$/.test(text.value)) throw refused(new Error(`${path} is empty`))
+  if (text.ok && /^(?:\r?\n)?$/.test(text.value)) throw refused(new Error(`${source} is empty`), source)
   const lines = text.ok ? linesOf(text.value) : []
   const password = lines.filter((line) => line.trim() !== '').join('\n')
   const flaw = text.ok ? flawOf(password) : text.error
-  return { password, refusal: flaw === undefined ? undefined : refused(new Error(`${path} ${flaw}`)) }
+  return { password, refusal: flaw === undefined ? undefined : refused(new Error(`${source} ${flaw}`), source) }
 }
 
 function flawOf(password: string): string | undefined {

@@ -95,6 +95,7 @@ export const buildConfig = (parts: ConfigParts, lines: DeferredLogLine[]): Serve
       ? { lagMaxMs: settings.get('quorate-learner-max-lag') / MILLISECOND_NS || Infinity }
       : undefined,
     encryptionKeys: settings.get('quorate-encryption-keys'),
+    rootPassword: settings.rootPassword,
     etcdDatabaseMs: etcdDatabaseMs(settings)!,
     witnessUrl: settings.get('quorate-witness'),
     restoreFrom: settings.get('quorate-restore-from'),
@@ -270,7 +271,7 @@ const sharedFiles = (settings: Settings, prefix: '' | 'peer-') => ({
   clientCertFile: settings.get(`${prefix}client-cert-file`),
   clientKeyFile: settings.get(`${prefix}client-key-file`),
   trustedCaFile: settings.get(`${prefix}trusted-ca-file`),
-  clientCertRequired: settings.get(`${prefix}client-cert-auth`) || settings.get(`${prefix}trusted-ca-file`) !== '',
+  clientCertRequired: settings.get(`${prefix}trusted-ca-file`) !== '',
   clientCertAuth: settings.get(`${prefix}client-cert-auth`),
   autoTls: settings.get(`${prefix}auto-tls`),
 })

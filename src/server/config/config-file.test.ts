@@ -110,7 +110,8 @@ t.test('keys without a value', async (t) => {
 
 t.test('accepts keys without a flag', async (t) => {
   const { config } = mustRun({
-    file: 'client-transport-security: {allowed-cn: [a, b], skip-client-san-verification: true}',
+    file: `listen-client-urls: https://127.0.0.1:1
+client-transport-security: {cert-file: c, trusted-ca-file: ca, allowed-cn: [a, b], skip-client-san-verification: true}`,
   })
   t.same(config.tls.client.allowedCommonNames, ['a', 'b'])
   t.equal(
@@ -159,7 +160,8 @@ t.test('every kind of key reaches the configuration', async (t) => {
     file: `
 name: m1
 data-dir: /d
-listen-client-urls: http://127.0.0.1:5, http://127.0.0.1:4
+listen-client-urls: https://127.0.0.1:5, http://127.0.0.1:4
+listen-peer-urls: https://127.0.0.1:7
 listen-metrics-urls: http://127.0.0.1:6
 initial-cluster: m1=http://localhost:2380
 corrupt-check-time: 5000000000
@@ -174,7 +176,7 @@ client-transport-security:
   client-cert-auth: true
   trusted-ca-file: ca
   allowed-hostname: [h]
-peer-transport-security: {allowed-cn: [x], skip-client-san-verification: true}
+peer-transport-security: {cert-file: c, trusted-ca-file: ca, allowed-cn: [x], skip-client-san-verification: true}
 socket-options: {reuse-port: true}
 auto-compaction-mode: revision
 auto-compaction-retention: "1000"
@@ -185,7 +187,7 @@ max-learners: 2
     name: 'm1',
     dataDir: '/d',
     walDir: normalize('/d/member/wal'),
-    listenClientUrls: [{ text: 'http://127.0.0.1:4' }, { text: 'http://127.0.0.1:5' }],
+    listenClientUrls: [{ text: 'http://127.0.0.1:4' }, { text: 'https://127.0.0.1:5' }],
     advertiseClientUrls: [{ text: 'http://localhost:2379' }],
     flags: {
       'corrupt-check-time': 5000,
@@ -332,7 +334,7 @@ t.test('unknown keys are named with the one that was probably meant', async (t) 
     ["colour: 'off'", 'colour', undefined],
     [`${'x'.repeat(1000)}: 1`, 'x'.repeat(1000), undefined],
   ] as const) {
-    const { lines } = mustRun({ file })
+    const { lines } = load({ file })
     const told = lines.filter(({ message }) => /unknown key/.test(message))
     const fields = meant === undefined ? { key } : { key, 'did-you-mean': meant }
     t.same(
@@ -341,7 +343,7 @@ t.test('unknown keys are named with the one that was probably meant', async (t) 
     )
   }
   const { lines } = mustRun({
-    file: 'NAME: x\nClient-Transport-Security: {Cert-File: a, key-file: b}\nwal-dir: null\n',
+    file: 'NAME: x\nClient-Transport-Security: {Cert-File: "", key-file: ""}\nwal-dir: null\n',
   })
   t.notOk(lines.some(({ message }) => /unknown key/.test(message)))
 })

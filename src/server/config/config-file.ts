@@ -1,6 +1,6 @@
 // Reads the configuration file: YAML, which includes JSON. With a file, flags and environment variables are ignored.
 
-import { type FileEntry, readDocument } from './file-schema.js'
+import { type FileEntry, type UnknownKey, readDocument } from './file-schema.js'
 import { parseGates } from './feature-gates.js'
 import { FLAG_NAMES, type FlagName, isQuorateTextFlag, flagDefinition } from './flag-table.js'
 import { sortedUnique } from './go-text.js'
@@ -20,22 +20,20 @@ const URL_KEYS: readonly (readonly [FlagName, string])[] = [
 ]
 
 /**
- * Applies the file to `settings`, and adds a warning to `lines` for each unknown key. On failure, returns either an
- * error text to log as `failed to verify flags`, or an `ExitOutcome` where etcd exits in another way.
+ * Applies the file to `settings`, and adds each unknown key to `unknownKeys`, with a warning in `lines`. On failure,
+ * returns an error text to log as `failed to verify flags`, or an `ExitOutcome` where etcd exits in another way.
  */
 export const applyConfigFile = (
   bytes: Uint8Array,
   settings: Settings,
   lines: DeferredLogLine[],
+  unknownKeys: UnknownKey[],
 ): string | ExitOutcome | undefined => {
   const file = parseYaml(bytes)
   if (!file.ok) return file.error
-  const { content, ignoredLine } = file.value
+  const { content } = file.value
   const { entries, unknown, error } = readDocument(content)
-  if (ignoredLine !== undefined) {
-    const cause = 'it follows the closing brace, or is indented less than the first key'
-    lines.push(line('warn', 'the rest of the configuration file is ignored, as in etcd', { line: ignoredLine, cause }))
-  }
+  unknownKeys.push(...unknown)
   for (const { path: key, nearest } of unknown) {
     const meant = nearest === undefined ? {} : { 'did-you-mean': nearest }
     lines.push(line('warn', 'the configuration file has an unknown key, which is ignored', { key, ...meant }))
@@ -43,7 +41,7 @@ export const applyConfigFile = (
   if (error !== undefined) return `error unmarshaling JSON: while decoding JSON: ${error}`
   const texts = new Map<FlagName, string>()
   for (const entry of entries) store(entry, settings, texts)
-  // A key without a value often comes from an unset variable in a template. Mark it as set, so that it gets a warning.
+  // A key without a value often comes from an unset variable in a template. Mark it as set, so that it is noticed.
   for (const flag of FLAG_NAMES) if (isQuorateTextFlag(flag) && hasNull(content, flag)) settings.markSet(flag)
   const gates = texts.get('feature-gates')
   if (gates !== undefined && gates !== '') {

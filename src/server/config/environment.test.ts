@@ -45,7 +45,7 @@ t.test('an empty or unknown variable only causes a warning', async (t) => {
 
 t.test('names an unknown variable that may be a secret without its value', async (t) => {
   const names = [
-    'ROOT_PASSWORD',
+    'ADMIN_PASSWORD',
     'PWD',
     'PSW',
     'USER',

@@ -4,6 +4,7 @@ import { FLAG_NAMES, type FlagName, envVariableOf } from './flag-table.js'
 import { isRemovedFlag } from './flags-removed.js'
 import { quote } from './go-text.js'
 import { type DeferredLogLine, line } from './outcome.js'
+import { BITNAMI_PASSWORD, BITNAMI_PASSWORD_FILE } from './secret-settings.js'
 import type { Settings } from './settings.js'
 
 export interface EnvironmentResult {
@@ -60,6 +61,8 @@ export const applyEnvironment = (env: NodeJS.ProcessEnv, settings: Settings): En
       )
       break
     }
+    // secret-settings.ts reads these.
+    if (variable === BITNAMI_PASSWORD || variable === BITNAMI_PASSWORD_FILE) continue
     if (variable.startsWith('ETCD_')) {
       const shown = value !== '' && MAY_BE_SECRET.test(`${variable}=${value}`) ? '<redacted>' : value
       lines.push(line('warn', 'unrecognized environment variable', { 'environment-variable': `${variable}=${shown}` }))

@@ -106,12 +106,15 @@ const SCHEMA = buildSchema()
 /** Key that is not in the schema, with its path in the file. */
 export interface UnknownKey {
   readonly path: string
+  /** Last part of `path`. */
+  readonly key: string
+  readonly value: unknown
   /** Path of the key that was probably meant. */
   readonly nearest: string | undefined
 }
 
 /** An unknown key that is longer than this gets no "did you mean" suggestion. */
-const COMPARED_MAX = 100
+export const COMPARED_MAX = 100
 
 /** The file key of each flag, for suggestions. Deprecated and removed flags are left out. */
 const PATHS = FLAG_NAMES.filter((flag) => flagDefinition(flag).successor === undefined && !isRemovedFlag(flag)).flatMap(
@@ -133,7 +136,7 @@ const NAMES: readonly (readonly [name: string, path: string])[] = [
 
 const unknownKey = (path: readonly string[], key: string, value: unknown, branch: Branch): UnknownKey => {
   const fullPath = [...path, key].join('.')
-  if (key.length > COMPARED_MAX) return { path: fullPath, nearest: undefined }
+  if (key.length > COMPARED_MAX) return { path: fullPath, key, value, nearest: undefined }
   // List the keys of the enclosing map first, because `nearestName` prefers the first of equally similar names.
   const keys = [...branch.keys()].filter((name) => !isRemovedFlag(name))
   const neighbours = keys.map((name) => [name, [...path, name].join('.')] as const)
@@ -143,7 +146,7 @@ const unknownKey = (path: readonly string[], key: string, value: unknown, branch
     // A nested map has few keys, so there a substring is enough for a suggestion.
     (path.length > 0 && key.length > 3 ? keys.find((name) => name.includes(key)) : undefined)
   const owner = value instanceof Map ? ownerOf(value) : undefined
-  return { path: fullPath, nearest: near === undefined ? owner : names.get(near) }
+  return { path: fullPath, key, value, nearest: near === undefined ? owner : names.get(near) }
 }
 
 /** Guesses which top-level section was meant by an unknown one: the first that shares a key with `value`. */

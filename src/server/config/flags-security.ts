@@ -29,9 +29,13 @@ export const securityFlags = {
     'Require certificates from clients; the common name is the user.',
     client('client-cert-auth'),
   ),
-  'client-crl-file': row('string', '', WORKS, 'Revocation list (DER or PEM) for client certificates.', {
-    fileKey: null,
-  }),
+  'client-crl-file': row(
+    'string',
+    '',
+    WORKS,
+    'Revocation list (DER or PEM) for client certificates.',
+    client('crl-file'),
+  ),
   'client-cert-allowed-hostname': row(
     'list',
     '',
@@ -98,7 +102,7 @@ export const securityFlags = {
     peer('client-cert-file'),
   ),
   'peer-client-key-file': row('string', '', WORKS, 'Key of --peer-client-cert-file.', peer('client-key-file')),
-  'peer-crl-file': row('string', '', WORKS, 'Revocation list (DER or PEM) for peer certificates.', { fileKey: null }),
+  'peer-crl-file': row('string', '', WORKS, 'Revocation list (DER or PEM) for peer certificates.', peer('crl-file')),
   'peer-skip-client-san-verification': row(
     'bool',
     'false',

@@ -9,8 +9,8 @@ const ignored = (setting: string, key: string): string =>
   `${setting} is ignored because of the configuration file; set the key ${key} in that file`
 
 t.test('names each quorate flag and variable that a configuration file makes void', async (t) => {
-  const argv = ['--quorate-encryption-keys=keys', '--name=y']
-  const warning = ignored('--quorate-encryption-keys', 'quorate-encryption-keys')
+  const argv = ['--quorate-limits-file=limits', '--name=y']
+  const warning = ignored('--quorate-limits-file', 'quorate-limits-file')
   const env = { ETCD_WAL_DIR: 'w', ETCD_QUORATE_EXPECT: '' }
   t.same(warningsOf({ file: 'name: x', argv, env }, /is ignored/), [warning])
   t.same(warningsOf({ argv }, /is ignored/), [], 'not without a file')
@@ -22,17 +22,6 @@ t.test('names each quorate flag and variable that a configuration file makes voi
     const given = { file: `${name}: null`, env: { [envVariableOf(name)]: 'x' } }
     t.same(warningsOf(given, /is ignored/), [ignored(envVariableOf(name), name)], `the file knows ${name}`)
   }
-})
-
-t.test("warns of a password for Bitnami's image, until there is a password file", async (t) => {
-  for (const [env, count] of [
-    [{ ETCD_ROOT_PASSWORD: 'x' }, 1],
-    [{ ETCD_ROOT_PASSWORD_FILE: 'x' }, 1],
-    [{ ALLOW_NONE_AUTHENTICATION: 'yes', ETCD_ROOT_PASSWORD: '' }, 0],
-    [{ ETCD_ROOT_PASSWORD: 'x', ETCD_QUORATE_ROOT_PASSWORD_FILE: 'file' }, 0],
-    [{}, 0],
-  ] as const)
-    t.equal(warningsOf({ env }, /Bitnami.*authentication is off/).length, count, Object.keys(env).join())
 })
 
 t.test('names the variables of OpenTelemetry that tracing ignores, without their values', async (t) => {

@@ -1,11 +1,9 @@
-// Warns of settings that are ignored, although the operator may rely on them to secure or preserve the data.
+// Warns of settings that are ignored, although the operator may rely on them. Protection that would be ignored
+// stops the start instead (protection.ts).
 
 import { FLAG_NAMES, fileKeyOf, envVariableOf } from './flag-table.js'
 import { type DeferredLogLine, line } from './outcome.js'
 import type { Settings } from './settings.js'
-
-/** Variables that only the start script of Bitnami's image reads. */
-const BITNAMI_PASSWORDS = ['ETCD_ROOT_PASSWORD', 'ETCD_ROOT_PASSWORD_FILE']
 
 /** Returns a warning for each `--quorate-*` flag or variable that is ignored because there is a configuration file. */
 export const ignoredFlagWarnings = (commandLine: Settings, env: NodeJS.ProcessEnv): DeferredLogLine[] =>
@@ -19,15 +17,6 @@ export const ignoredFlagWarnings = (commandLine: Settings, env: NodeJS.ProcessEn
       line('warn', `${setting} is ignored because of the configuration file; ${remedy}`, { event: 'setting' }),
     )
   })
-
-/** Returns a warning if the environment has a password for Bitnami's etcd image, and the equivalent flag is not set. */
-export function bitnamiWarnings(settings: Settings, env: NodeJS.ProcessEnv, dataDir: string): DeferredLogLine[] {
-  const password = BITNAMI_PASSWORDS.find((variable) => env[variable])
-  if (password === undefined || settings.get('quorate-root-password-file') !== '') return []
-  const text = `${password} of Bitnami's image is ignored: authentication is off, unless it was enabled earlier`
-  const remedy = 'set --quorate-root-password-file, as docs/operating/migration.md describes'
-  return [line('warn', text, { 'data-dir': dataDir, remedy })]
-}
 
 /** Warns that `OTEL_*` variables, which etcd reads, are ignored. Omits their values, which may hold credentials. */
 export function openTelemetryWarnings(settings: Settings, env: NodeJS.ProcessEnv): DeferredLogLine[] {

@@ -10,17 +10,21 @@ import { applyConfigFile } from './config-file.js'
 import { type DefaultHost, fillDefaultCluster } from './default-cluster.js'
 import { MILLISECOND_NS, SECOND_NS } from './duration.js'
 import { applyEnvironment } from './environment.js'
+import type { UnknownKey } from './file-schema.js'
 import { applyDeprecatedFlags, deprecationLines, removedFlagsProblem } from './successors.js'
 import { FLAG_NAMES, isQuorateTextFlag } from './flag-table.js'
 import { quote } from './go-text.js'
 import { type RuntimeNames, versionText } from './help.js'
-import { ignoredFlagWarnings, bitnamiWarnings, openTelemetryWarnings } from './ignored-settings.js'
+import { ignoredFlagWarnings, openTelemetryWarnings } from './ignored-settings.js'
 import { loggingConfig } from './logging-config.js'
 import { type ConfigOutcome, type ExitOutcome, type DeferredLogLine, exit, line } from './outcome.js'
+import { besideFileProblem, tlsProtectionProblem } from './protection.js'
+import { secretSettingsProblem, useBitnamiPassword } from './secret-settings.js'
 import type { LoggingConfig } from './server-config.js'
 import { parseRetention } from './retention.js'
 import { Settings } from './settings.js'
 import { startProblem, unsupportedFlagError } from './start-checks.js'
+import { strayKeyProblem } from './stray-keys.js'
 import { UNSET_ADVERTISE, validate } from './validate.js'
 import { parseCluster } from './urls.js'
 
@@ -77,7 +81,7 @@ export const loadConfig = (
   }
   // Start from new `Settings`: with a configuration file, the flags on the command line are ignored.
   const fromFile = new Loading(argv, new Settings(), ignoredFlagWarnings(settings, env))
-  return fromFile.applyFile(path, bytes) ?? fromFile.finish(platform, env)
+  return fromFile.applyFile(path, bytes) ?? fromFile.finish(platform, env, settings)
 }
 
 /** Runs the loading steps that follow the parsing of the command line, and collects their log lines. */
@@ -87,6 +91,7 @@ class Loading {
   readonly #argv: readonly string[]
   readonly #early: DeferredLogLine[] = []
   readonly #lines: DeferredLogLine[]
+  readonly #unknownKeys: UnknownKey[] = []
 
   constructor(argv: readonly string[], settings: Settings, lines: DeferredLogLine[] = []) {
     this.#lines = lines
@@ -108,7 +113,7 @@ class Loading {
   }
 
   applyFile(path: string, bytes: Uint8Array): ExitOutcome | undefined {
-    const ended = applyConfigFile(bytes, this.#settings, this.#lines)
+    const ended = applyConfigFile(bytes, this.#settings, this.#lines, this.#unknownKeys)
     if (typeof ended === 'object') return ended
     if (ended !== undefined) return this.refuse(ended, { path })
     const text =
@@ -116,21 +121,25 @@ class Loading {
     return this.#check(false, false, [line('info', text, { path })])
   }
 
-  /** Derives the remaining configuration from valid flags. */
-  finish(platform: Platform, env: NodeJS.ProcessEnv): ConfigOutcome {
+  /** Derives the remaining configuration from valid flags. `besideFile` is the command line, if a file overrides it. */
+  finish(platform: Platform, env: NodeJS.ProcessEnv, besideFile?: Settings): ConfigOutcome {
     const settings = this.#settings
     const lines = this.#lines
     const logging = this.#logging!
     this.#logRunning()
     // An empty value, as from an unset shell variable, counts as an absent flag. Warn of it, because the member might
-    // then restore more data than intended, or run without encryption or a password.
+    // then run without its witness or its audit log.
     for (const flag of FLAG_NAMES.filter((name) => isQuorateTextFlag(name) && settings.isSet(name))) {
       if (settings.get(flag) === '')
         lines.push(line('warn', `--${flag} is empty, as from an unset variable`, { event: 'setting' }))
     }
     fillDefaultCluster(settings, platform.defaultHost(), lines)
+    const fail = (last: DeferredLogLine) => exit(1, { earlyLines: this.#early, logging, lines: [...lines, last] })
     const start = this.#startValues(platform)
-    if ('level' in start) return exit(1, { earlyLines: this.#early, logging, lines: [...lines, start] })
+    if ('level' in start) return fail(start)
+    useBitnamiPassword(settings, env)
+    const unprotected = this.#protectionProblem(env, besideFile)
+    if (unprotected !== undefined) return fail(line('fatal', unprotected, { event: 'start-failed' }))
     if (settings.get('unsafe-no-fsync')) {
       lines.push(
         line('warn', 'files are not synced (--unsafe-no-fsync): a crash of the machine loses acknowledged data', {
@@ -139,8 +148,7 @@ class Loading {
       )
     }
     const config = buildConfig({ settings, logging, ...start }, lines)
-    lines.push(...quotaLogLines(config.quotaConfiguredBytes), ...bitnamiWarnings(settings, env, config.dataDir))
-    lines.push(...openTelemetryWarnings(settings, env))
+    lines.push(...quotaLogLines(config.quotaConfiguredBytes), ...openTelemetryWarnings(settings, env))
     return { kind: 'run', config, earlyLines: this.#early, lines }
   }
 
@@ -174,6 +182,17 @@ class Loading {
     const problem = validate(settings, advertiseMissing, this.#lines)
     this.#lines.push(...loaded, ...deprecationLines(settings))
     return problem === undefined ? undefined : this.refuse(problem)
+  }
+
+  /** Returns the error for a setting that asks for protection which the member would not have. */
+  #protectionProblem(env: NodeJS.ProcessEnv, besideFile: Settings | undefined): string | undefined {
+    const [settings, hasFile] = [this.#settings, besideFile !== undefined]
+    return (
+      (besideFile && besideFileProblem(besideFile, env, settings)) ??
+      strayKeyProblem(this.#unknownKeys, settings) ??
+      secretSettingsProblem(settings, env, hasFile) ??
+      tlsProtectionProblem(settings, hasFile)
+    )
   }
 
   #raiseRaftTimeouts(): void {

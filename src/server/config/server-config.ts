@@ -40,7 +40,7 @@ export interface TlsFiles {
   readonly clientKeyFile: string
   readonly trustedCaFile: string
   readonly crlFile: string
-  /** Client certificates are required, explicitly or because a CA file is given. */
+  /** Client certificates are required, because a CA file is given. */
   readonly clientCertRequired: boolean
   /** `--client-cert-auth`: the common name of the certificate is the user. */
   readonly clientCertAuth: boolean
@@ -180,6 +180,8 @@ export interface ServerConfig {
   readonly isRestoreTimeEmpty: boolean
   /** Path of the key file; empty for no encryption at rest. */
   readonly encryptionKeys: string
+  /** Password of root from `ETCD_ROOT_PASSWORD`; empty without one, or with a password file. Never log it. */
+  readonly rootPassword: string
   /** Maximum age of etcd's database `member/snap/db` before the member refreshes it; 0 if no such file is kept. */
   readonly etcdDatabaseMs: number | 'auto'
 

@@ -20,6 +20,8 @@ export class Settings {
   readonly #explicit = new Set<FlagName>()
   /** Accepted common names of client certificates, which only a configuration file can set. */
   clientCommonNames: readonly string[] = []
+  /** Password of root, which only a variable can set. */
+  rootPassword = ''
 
   constructor() {
     for (const name of FLAG_NAMES) this.#values.set(name, initialValue(flagDefinition(name)))

@@ -1,4 +1,4 @@
-// Parses YAML as etcd does: version 1.1 without dates and base-60 numbers, the first document, and only values with a
+// Parses YAML as etcd does: version 1.1 without dates and base-60 numbers, one document, and only values with a
 // JSON form.
 
 import { Composer, type Document, LineCounter, Parser, type ScalarTag, type YAMLError } from 'yaml'
@@ -17,8 +17,6 @@ import { decodeYaml } from './yaml-text.js'
 interface YamlFile {
   /** Maps as `Map`, integers as bigint; null for an empty file. */
   readonly content: unknown
-  /** Number of the first ignored line, if etcd would stop reading before the end of the file. */
-  readonly ignoredLine?: number | undefined
 }
 
 /** Limit of the resolved aliases per document, which guards against files that explode when expanded. */
@@ -37,6 +35,11 @@ const WORDS: Partial<Record<YAMLError['code'], string>> = {
   BAD_DQ_ESCAPE: 'found unknown escape character',
 }
 
+/** The remedy warns of `data-dir`: one that takes effect only now would start the member empty. */
+const DROPPED =
+  'etcd ignores the file from here on: join the rest to the keys above, or delete it. ' +
+  'If this member has run with the file, keep the name and data-dir that it has used'
+
 /** YAML tag for the octal form of YAML 1.2, such as `0o17`. etcd accepts it beside `017`. */
 const OCTAL: ScalarTag = {
   identify: () => false,
@@ -50,8 +53,9 @@ const OCTAL: ScalarTag = {
 }
 
 /**
- * Parses a YAML file. `isStrict` refuses what etcd silently drops: duplicate keys, further documents, trailing text.
- * It is for files that etcd never reads, so a merge key (`<<`) overrides no key there, as YAML specifies.
+ * Parses a YAML file. `isStrict` refuses duplicate keys, of which etcd takes the last. It is for files that etcd never
+ * reads, so a merge key (`<<`) overrides no key there, as YAML specifies.
+ * Differs: text after the first document is refused. etcd drops it, and with it any TLS settings.
  */
 export function parseYaml(bytes: Uint8Array, { isStrict = false } = {}): ParseResult<YamlFile> {
   const failure = (why: string) => parseFailure(`error converting YAML to JSON: ${why}`)
@@ -62,20 +66,22 @@ export function parseYaml(bytes: Uint8Array, { isStrict = false } = {}): ParseRe
     const documents = documentsOf(text.value, isStrict, lines)
     const { value: document } = documents.next()
     if (document === undefined) return parseSuccess({ content: null })
-    const hasMore = isStrict && [...documents].some((other) => other.toJS({ maxAliasCount: ALIASES_MAX }) !== null)
+    const second = [...documents].find((other) => other.toJS({ maxAliasCount: ALIASES_MAX }) !== null)
     const first = document.errors.find((error) => !isToleratedByEtcd(error))
-    const line = first && lines.linePos(first.pos[0]).line
-    const isIgnored = !isStrict && first !== undefined && isAfterDocumentEnd(document, first, text.value)
-    const problem =
-      first && !isIgnored ? `line ${line}: ${WORDS[first.code] ?? first.message.split('\n')[0]}` : undefined
-    const why = directiveProblem(document) ?? problem ?? (hasMore ? 'more than one document' : undefined)
+    const at = (offset: number, words: string): string => `line ${lines.linePos(offset).line}: ${words}`
+    const wordsOf = (error: YAMLError): string =>
+      !isStrict && isAfterDocumentEnd(document, error, text.value)
+        ? `it is indented less than the first key, or follows the closing brace. ${DROPPED}`
+        : (WORDS[error.code] ?? error.message.split('\n')[0]!)
+    const more = second && (isStrict ? 'more than one document' : at(second.range[0], `a second document. ${DROPPED}`))
+    const why = directiveProblem(document) ?? (first && at(first.pos[0], wordsOf(first))) ?? more
     if (why !== undefined) return failure(`yaml: ${why}`)
     adaptValues(document, text.value)
     if (!isStrict) refuseOverridingMerges(document, lines)
     const content: unknown = document.toJS({ mapAsMap: true, maxAliasCount: ALIASES_MAX })
     const unfit = jsonProblem(content)
     if (unfit !== undefined) return failure(unfit)
-    return parseSuccess({ content, ignoredLine: line })
+    return parseSuccess({ content })
   } catch (error) {
     return failure(`yaml: ${errorText(error)}`)
   }

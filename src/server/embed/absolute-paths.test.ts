@@ -8,8 +8,9 @@ t.test('every path of a configuration is absolute', async (t) => {
     (name) => /-(file|dir|cert|cacert|keys?|from|audit-output)$/.test(name) && name !== 'config-file',
   )
   const options = Object.fromEntries(names.map((name) => [optionName(name), `relative/${name}`]))
+  const urls = { listenClientUrls: 'https://127.0.0.1:1', listenPeerUrls: 'https://127.0.0.1:2' }
   const authToken = 'jwt,sign-method=RS256,pub-key=relative/public,priv-key=relative/private'
-  const { flags, startFields: _, ...derived } = embeddedConfig({ ...options, authToken })
+  const { flags, startFields: _, ...derived } = embeddedConfig({ ...options, ...urls, authToken })
   t.equal(JSON.stringify(derived).match(/"relative[^"]*/g), null)
   const all = JSON.stringify([flags, derived])
   for (const name of [...names, 'public', 'private'])
@@ -18,12 +19,13 @@ t.test('every path of a configuration is absolute', async (t) => {
 
 t.test('URLs, missing paths and steps to a parent keep their spelling', async (t) => {
   const config = embeddedConfig({
-    listenClientUrls: 'unix://etcd:1',
+    listenClientUrls: 'unixs://etcd:1',
+    certFile: 'cert',
     quorateAuditOutput: 'unix:audit',
     quorateRestoreFrom: 's3://bucket/prefix',
     trustedCaFile: ['link', '..', 'ca.crt'].join(sep),
   })
-  t.same(urlTexts(config.listenClientUrls), ['unix://etcd:1'])
+  t.same(urlTexts(config.listenClientUrls), ['unixs://etcd:1'])
   t.same(config.audit?.output, { socket: { path: 'audit' } })
   t.equal(config.restoreFrom, 's3://bucket/prefix')
   t.equal(config.encryptionKeys, '')

@@ -20,6 +20,7 @@ const at = (name: string): string => lab.path(name)
 
 const CLIENT = ['--listen-client-urls=https://127.0.0.1:1,http://127.0.0.1:2', '--advertise-client-urls=https://a:1']
 const PEER = ['--listen-peer-urls=https://127.0.0.1:3,http://127.0.0.1:4']
+const SECURE_OTHER = '--initial-cluster=default=http://localhost:2380,b=https://127.0.0.1:5'
 
 const configOf = (flags: readonly string[]): ServerConfig => {
   const outcome = loadConfig([`--data-dir=${at('data')}`, ...flags], {}, () => new Uint8Array())
@@ -79,7 +80,6 @@ t.test('unusable files fail the start', async (t) => {
     /^fatal listener failed: http2: TLSConfig\.CipherSuites is missing an HTTP\/2-required AES_128_GCM_SHA256 cipher \(need at least one of TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 or TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256\)$/,
   )
   t.equal(await failureOf('client', [...suites, '--cipher-suites=TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256']), 'none')
-  t.equal(await failureOf('client', [`--cert-file=${at('none')}`]), 'none', 'not looked at without a URL that needs it')
 })
 
 t.test('a pair that no handshake can succeed with fails the start', async (t) => {
@@ -200,21 +200,20 @@ t.test('flags become settings of listeners and outgoing connections', async (t) 
   })
   t.equal(skipped.listen?.clientNames, undefined)
 
-  const plain = await openPeerTls(configOf([`--peer-trusted-ca-file=${at('ca.crt')}`]), {
+  const plain = await openPeerTls(configOf([SECURE_OTHER, `--peer-trusted-ca-file=${at('ca.crt')}`]), {
     clock: new HandClock(),
     logger: recordingLogger().logger,
   })
   matches(t, plain, { listen: undefined, dial: { material: undefined, verifyServer: true } })
   t.equal(plain.dial.cas?.().length, 1, 'others may be reached by https all the same')
 
-  const clientFlags = [`--cert-file=${at('a.crt')}`, `--key-file=${at('a.key')}`, '--client-cert-allowed-hostname=x']
+  const clientFlags = [`--cert-file=${at('a.crt')}`, `--key-file=${at('a.key')}`]
   const { listen: client, metrics } = await openClientTls(configOf([...CLIENT, ...clientFlags]), {
     clock: new HandClock(),
     logger: recordingLogger().logger,
   })
   matches(t, client, {
     requireClientCert: false,
-    allowedHostnames: ['x'],
     minVersion: 'TLSv1.2',
     maxVersion: 'TLSv1.3',
   })
@@ -223,13 +222,12 @@ t.test('flags become settings of listeners and outgoing connections', async (t) 
 })
 
 t.test('generates certificates', async (t) => {
-  const { found, lines } = await open('peer', [...PEER, '--peer-auto-tls', '--peer-client-cert-auth'])
+  const { found, lines } = await open('peer', [...PEER, '--peer-auto-tls'])
   matches(t, found, { listen: { requireClientCert: false }, dial: { verifyServer: false } })
   matches(
     t,
     lines.map(({ message }) => message),
     [
-      'peer certificates are not checked with peer auto TLS; ignoring the flags that ask for it',
       'automatically generate certificates',
       'created cert file',
       'created key file',
@@ -238,29 +236,21 @@ t.test('generates certificates', async (t) => {
     ],
   )
   t.ok(existsSync(at('data/fixtures/peer/cert.pem')))
-  await open('client', ['--auto-tls'])
-  t.ok(existsSync(at('data/fixtures/client/key.pem')), 'made even when no URL needs it')
+  await open('client', [...CLIENT, '--auto-tls'])
+  t.ok(existsSync(at('data/fixtures/client/key.pem')))
   t.equal(
-    await failureOf('client', ['--auto-tls', '--self-signed-cert-validity=0']),
+    await failureOf('client', [...CLIENT, '--auto-tls', '--self-signed-cert-validity=0']),
     'fatal failed to get client self-signed certs: selfSignedCertValidity is invalid,it should be greater than 0',
   )
   t.match(
-    await failureOf('peer', ['--peer-auto-tls', '--self-signed-cert-validity=0']),
+    await failureOf('peer', [...PEER, '--peer-auto-tls', '--self-signed-cert-validity=0']),
     /^fatal failed to get peer self-s/,
   )
   writeFileSync(at('file'), '')
   t.match(
-    await failureOf('peer', ['--peer-auto-tls', `--data-dir=${at('file')}`]),
+    await failureOf('peer', [...PEER, '--peer-auto-tls', `--data-dir=${at('file')}`]),
     /^fatal failed to get peer self-signed certs: /,
   )
-})
-
-t.test('warns of allowed names if certificates are not required', async (t) => {
-  const warned = (lines: readonly { message: string }[]): boolean =>
-    lines.some(({ message }) => / certificates are asked for, so that the names in them are not checked$/.test(message))
-  t.equal(warned((await open('client', ['--client-cert-allowed-hostname=x'])).lines), true)
-  t.equal(warned((await open('peer', ['--peer-cert-allowed-cn=x'])).lines), true)
-  t.equal(warned((await open('peer', ['--peer-cert-allowed-cn=x', '--peer-client-cert-auth'])).lines), false)
 })
 
 t.test('a configured pair takes precedence over a generated one', async (t) => {
@@ -282,7 +272,7 @@ t.test('knows every suite of etcd, and leaves out only those that OpenSSL does n
 })
 
 t.test('warns of each certificate and CA that is not valid at the start', async (t) => {
-  const flags = [`--peer-cert-file=${at('a.crt')}`, `--peer-key-file=${at('a.key')}`]
+  const flags = [...PEER, `--peer-cert-file=${at('a.crt')}`, `--peer-key-file=${at('a.key')}`]
   for (const [nowMs, cause] of [
     [0, /^is not valid before \d/],
     [Date.UTC(2200, 0), /^expired at \d/],

@@ -97,8 +97,7 @@ export async function openClientTls(config: ServerConfig, parts: TlsParts): Prom
 }
 
 /**
- * Returns the TLS files to use, and generates a self-signed pair for auto-TLS unless a pair is configured. With a
- * generated pair, the flags for checking clients are ignored: required certificates, allowed names and the CRL.
+ * Returns the TLS files to use, and generates a self-signed pair for auto-TLS unless a pair is configured.
  */
 async function effectiveFiles(
   side: 'client' | 'peer',
@@ -107,17 +106,10 @@ async function effectiveFiles(
   parts: TlsParts,
 ): Promise<EffectiveFiles> {
   const files = config.tls[side]
-  if (hasNames(files) && !files.clientCertRequired) {
-    // etcd logs nothing here, but an operator who lists names expects them to be checked.
-    parts.logger.warn(`no ${side} certificates are asked for, so that the names in them are not checked`)
-  }
   if (!files.autoTls) return { ...files, selfMade: false }
   if (isConfigured(files)) {
     parts.logger.warn(`ignoring ${side} auto TLS since certs given`)
     return { ...files, selfMade: false }
-  }
-  if (files.clientCertRequired || files.crlFile !== '' || hasNames(files)) {
-    parts.logger.warn(`${side} certificates are not checked with ${side} auto TLS; ignoring the flags that ask for it`)
   }
   const request = {
     directory: join(config.dataDir, 'fixtures', side),
@@ -127,16 +119,13 @@ async function effectiveFiles(
   try {
     const pair = await selfSignedPair(request, parts)
     return {
+      ...files,
       ...pair,
       clientCertFile: pair.certFile,
       clientKeyFile: pair.keyFile,
-      trustedCaFile: '',
-      crlFile: '',
-      clientCertRequired: false,
-      clientCertAuth: false,
+      // An empty flag gives a list with an empty name, which no generated certificate has.
       allowedCommonNames: [],
       allowedHostnames: [],
-      autoTls: true,
       skipSanVerification: false,
       selfMade: true,
     }
@@ -151,9 +140,6 @@ interface EffectiveFiles extends TlsFiles {
 }
 
 const isConfigured = ({ certFile, keyFile }: TlsFiles): boolean => certFile !== '' || keyFile !== ''
-
-const hasNames = ({ allowedCommonNames, allowedHostnames }: TlsFiles): boolean =>
-  allowedCommonNames.length > 0 || allowedHostnames.length > 0
 
 const tlsFields = (files: TlsFiles, { tls }: ServerConfig): Record<string, unknown> => ({
   'tls-info': `cert = ${files.certFile}, key = ${files.keyFile}, client-cert=${files.clientCertFile}, client-key=${files.clientKeyFile}, trusted-ca = ${files.trustedCaFile}, client-cert-auth = ${files.clientCertAuth}, crl-file = ${files.crlFile}`,
@@ -209,7 +195,7 @@ function listenSettings(
   if (tls.maxVersion === 'TLSv1.2' && !cipherSuitesMatchKey(tls.cipherSuites, pair().cert)) {
     throw new Error('tls: certificate cannot be used with the selected cipher suites')
   }
-  const revoked = files.crlFile === '' || !files.clientCertRequired ? undefined : new RevocationFile(files.crlFile)
+  const revoked = files.crlFile === '' ? undefined : new RevocationFile(files.crlFile)
   if (revoked !== undefined) expiry?.watchList(revoked)
   return {
     material: pair,

@@ -25,7 +25,8 @@ const RECOVERED_MS = 10_000
  * Variables that are meant for the program, and would misconfigure the member: etcd's flags, Node's options, and the
  * channels of systemd and of `node --watch`.
  */
-const NOT_INHERITED = /^(?:ETCD_.*|NODE_OPTIONS|NODE_UNIQUE_ID|NOTIFY_SOCKET|WATCH_REPORT_DEPENDENCIES)$/i
+const NOT_INHERITED =
+  /^(?:ETCD_.*|ALLOW_NONE_AUTHENTICATION|NODE_OPTIONS|NODE_UNIQUE_ID|NOTIFY_SOCKET|WATCH_REPORT_DEPENDENCIES)$/i
 /** The line of Node's report of an uncaught exception that names it. The stack and Node's version follow. */
 const UNCAUGHT = /^\w*Error\b/
 

@@ -47,13 +47,7 @@ const NEIGHBOURS = [
   ...['', '# a comment\n', 'name: e1\n', 'data-dir: .\n', 'max-wals: 0XA\n', 'log-outputs: [\nstderr\n]# comment\n'],
   'socket-options: {\nreuse-port: true,\n\treuse-address: false}\n',
 ]
-const WHOLE_FILES = [
-  ` ${KEY}: a\n${KEY}: b\n`,
-  `{"${KEY}": "a"}\n}\n`,
-  `{"${KEY}": "a}\n`,
-  `${KEY}: |\n  a`,
-  `${KEY}: [a\nname: b\n`,
-]
+const WHOLE_FILES = [`{"${KEY}": "a}\n`, `${KEY}: |\n  a`, `${KEY}: [a\nname: b\n`]
 
 t.test('a file gives the values that it gives in etcd', { skip: missingReference('3.7') }, async (t) => {
   const directory = new Workbench(t).directory()
@@ -74,11 +68,6 @@ t.test('a file gives the values that it gives in etcd', { skip: missingReference
     compare(bytes, `SEED=${seed}: ${JSON.stringify(text)}, ${how}`)
   }
 })
-
-const warningsOf = (file: string) =>
-  mustRun({ file }).lines.flatMap(({ message, fields }) =>
-    message.includes('configuration file') && 'line' in fields ? fields : [],
-  )
 
 t.test('refuses a merge key that overrides a key above it, until that key is written below it', async (t) => {
   const anchors = 'one: &one {data-dir: /one}\ntwo: &two {data-dir: /two}\n'
@@ -104,10 +93,6 @@ t.test('text that is a number in Go is refused until it is quoted', async (t) =>
 t.test('in a limits file, which etcd does not read, a key wins over a merge key below it', async (t) => {
   const file = 'a: &a {prefix: /a, keys: {hard: 1}}\nb: {prefix: /b, <<: *a}\n'
   matches(t, parseRules(Buffer.from(file)), { value: { prefixes: [{ prefix: '/a' }, { prefix: '/b' }] } })
-})
-
-t.test('a warning names the line from which on a file is ignored', async (t) => {
-  matches(t, warningsOf(' name: a\n\ndata-dir: /d\n'), [{ line: 3 }])
 })
 
 t.test('a log in place of the file is refused before it is parsed to its end', async (t) => {

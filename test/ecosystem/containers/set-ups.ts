@@ -11,7 +11,7 @@ import { Workbench } from '../../support/workbench.js'
 import type { Engine } from './engine.js'
 
 /** The additions to a service in docs/operating/migration.md. */
-type Addition = 'root' | 'bitnami' | 'password'
+type Addition = 'root' | 'bitnami'
 
 interface SetUp {
   readonly name: string
@@ -109,7 +109,7 @@ const SET_UPS: readonly SetUp[] = [
   {
     name: "Bitnami's image with a password",
     service: { environment: { ETCD_ROOT_PASSWORD: PASSWORD }, volumes: ['NAME:/bitnami/etcd'] },
-    adds: ['bitnami', 'password'],
+    adds: ['bitnami'],
   },
   {
     name: 'root without capabilities, and a volume at /data',
@@ -128,7 +128,6 @@ export async function trySetUps(
     await t.test(name, async (t) => {
       const workbench = new Workbench(t)
       const directory = workbench.directory()
-      writeFileSync(join(directory, 'root-password'), `${PASSWORD}\n`)
       const endpoint = `127.0.0.1:${await freePort()}`
       const forAll = (part: object): object =>
         Object.fromEntries(
@@ -153,7 +152,7 @@ export async function trySetUps(
           await engine.docker(...asRoot, 'rm', '-rf', '/test/host')
         },
       })
-      const login = adds.includes('password') ? [`--user=root:${PASSWORD}`] : []
+      const login = JSON.stringify(service).includes(PASSWORD) ? [`--user=root:${PASSWORD}`] : []
       const upAnd = async (...command: string[]): Promise<string> => {
         await compose('up', '--detach')
         const id = await compose('ps', '--all', '--quiet', members[0]!)

@@ -258,7 +258,6 @@ async function story(engine: Engine): Promise<void> {
     trySetUps(t, engine, await project.inspect('etcd1', '.Image'), {
       root: example('docs/operating/migration.md', 'user: root'),
       bitnami: example('docs/operating/migration.md', 'user: 1001'),
-      password: example('docs/operating/migration.md', 'environment:'),
     }),
   )
 

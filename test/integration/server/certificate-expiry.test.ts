@@ -5,6 +5,7 @@ import t from 'tap'
 import { getFromMember } from '#src/net/index.js'
 import { matches } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
+import { freePort } from '../../support/ports.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { HANG_MS } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
@@ -21,7 +22,7 @@ t.test('reports each certificate and CA once, and follows replaced files', { ski
     flags: [
       ...[`--cert-file=${lab.path('server.crt')}`, `--key-file=${lab.path('server.key')}`],
       ...[`--peer-cert-file=${lab.path('peer.crt')}`, `--peer-key-file=${lab.path('peer.key')}`],
-      `--peer-trusted-ca-file=${lab.path('trusted')}`,
+      ...[`--peer-trusted-ca-file=${lab.path('trusted')}`, `--listen-peer-urls=https://127.0.0.1:${await freePort()}`],
     ],
   })
   const reported = async (): Promise<string[]> => {

@@ -77,7 +77,7 @@ t.test('an impossible start exits with one fatal line and code 1', async (t) => 
       { msg: 'discovery failed', error: 'KeyFile and CertFile must both be present[key: , cert: /none]' },
     ],
     [
-      ['--peer-auto-tls', '--self-signed-cert-validity', '0'],
+      ['--listen-peer-urls', 'https://127.0.0.1:1', '--peer-auto-tls', '--self-signed-cert-validity', '0'],
       {
         msg: 'failed to get peer self-signed certs',
         error: 'selfSignedCertValidity is invalid,it should be greater than 0',

@@ -1,4 +1,4 @@
-// Whom a member and the commands trust without a CA file, with weak keys, and with an unreadable revocation list.
+// Whom the commands trust without a CA file, and whom a member trusts with weak keys or an unreadable revocation list.
 import { writeFileSync } from 'node:fs'
 import t from 'tap'
 import { getFromMember } from '#src/net/index.js'
@@ -19,30 +19,26 @@ const calling = (lab: CertificateLab, name: string): string[] => [
   ...[`--cert=${lab.path(`${name}.crt`)}`, `--key=${lab.path(`${name}.key`)}`],
 ]
 
-t.test(
-  "without a CA file, a member and the commands trust the system's CAs and the extra ones",
-  { skip },
-  async (t) => {
-    const workbench = new Workbench(t)
-    const lab = workbench.own(new CertificateLab())
-    for (const ca of ['system', 'extra', 'unknown']) {
-      lab.createCa(ca)
-      lab.certificate(ca, `by-${ca}`)
-    }
-    const env = { SSL_CERT_FILE: lab.path('system.crt'), NODE_EXTRA_CA_CERTS: lab.path('extra.crt') }
-    const flags = [...serving(lab, 'by-system'), '--client-cert-auth']
-    const { url } = await workbench.start('quorate', { clientScheme: 'https', flags, env })
-    const works = async (command: string[], name: string, variables: Record<string, string>): Promise<boolean> =>
-      (await quorateCommand(workbench, [...command, `--endpoints=${url}`, ...calling(lab, name)], variables)).code === 0
-    // One speaks HTTPS, the other gRPC.
-    for (const command of [['health'], ['get', 'k']]) {
-      t.ok(await works(command, 'by-system', env), command.join(' '))
-      t.notOk(await works(command, 'by-system', { SSL_CERT_FILE: lab.path('unknown.crt') }), 'an unknown server')
-    }
-    t.ok(await works(['health'], 'by-extra', { NODE_EXTRA_CA_CERTS: lab.path('system.crt') }))
-    t.notOk(await works(['health'], 'by-unknown', env), 'an unknown client')
-  },
-)
+t.test("without a CA file, the commands trust the system's CAs and the extra ones", { skip }, async (t) => {
+  const workbench = new Workbench(t)
+  const lab = workbench.own(new CertificateLab())
+  for (const ca of ['system', 'extra', 'unknown']) {
+    lab.createCa(ca)
+    lab.certificate(ca, `by-${ca}`)
+  }
+  const env = { SSL_CERT_FILE: lab.path('system.crt'), NODE_EXTRA_CA_CERTS: lab.path('extra.crt') }
+  const flags = [...serving(lab, 'by-system'), '--client-cert-auth', `--trusted-ca-file=${lab.path('extra.crt')}`]
+  const { url } = await workbench.start('quorate', { clientScheme: 'https', flags, env })
+  const works = async (command: string[], name: string, variables: Record<string, string>): Promise<boolean> =>
+    (await quorateCommand(workbench, [...command, `--endpoints=${url}`, ...calling(lab, name)], variables)).code === 0
+  // One speaks HTTPS, the other gRPC.
+  for (const command of [['health'], ['get', 'k']]) {
+    t.ok(await works(command, 'by-extra', env), command.join(' '))
+    t.notOk(await works(command, 'by-extra', { SSL_CERT_FILE: lab.path('unknown.crt') }), 'an unknown server')
+  }
+  t.ok(await works(['health'], 'by-extra', { NODE_EXTRA_CA_CERTS: lab.path('system.crt') }))
+  t.notOk(await works(['health'], 'by-system', env), "the member trusts its CA file alone, not the system's CAs")
+})
 
 t.test('RSA keys of 1024 bits work on every Node.js, with a warning', { skip }, async (t) => {
   const workbench = new Workbench(t)

@@ -80,6 +80,10 @@ function tlsProblem(flags: FlagValues): string | undefined {
   if (flags.isOn('auto-tls') && flags.count('self-signed-cert-validity') === 0) {
     return 'selfSignedCertValidity is invalid,it should be greater than 0'
   }
+  // With no --cert-file, this only warns: etcd's tests give the list to every proxy.
+  if (flags.text('client-crl-file') !== '' && flags.text('cert-file') !== '' && flags.text('trusted-ca-file') === '') {
+    return 'the proxy would admit anybody, because it has no CA file: set --trusted-ca-file, or remove --client-crl-file'
+  }
   for (const name of ['tls-min-version', 'tls-max-version']) {
     if (['', 'TLS1.2', 'TLS1.3'].includes(flags.text(name))) continue
     return `${name} is invalid: unexpected TLS version ${quote(flags.text(name))} (must be one of: TLS1.2, TLS1.3)`

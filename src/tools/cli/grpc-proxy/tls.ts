@@ -26,6 +26,7 @@ import type { FlagValues } from '../common/flags.js'
  */
 export async function listenTls(flags: FlagValues, host: string, logger: Logger): Promise<TlsSettings | undefined> {
   const [caFile, crlFile] = [flags.text('trusted-ca-file'), flags.text('client-crl-file')]
+  if (crlFile !== '' && caFile === '') logger.warn('--client-crl-file has no effect without --trusted-ca-file')
   let files = { certFile: flags.text('cert-file'), keyFile: flags.text('key-file') }
   if (caFile + files.certFile + files.keyFile === '') {
     if (!flags.isOn('auto-tls')) return undefined

@@ -38,7 +38,7 @@ t.test('parses values', async (t) => {
     retryDelayMs: 60_000,
   })
   const given = ['--endpoints=http://a:1,b:2', 'word', '--endpoints', 'https://[::1]:3/x', '--listen-addr=[::]:0']
-  t.same(read(...given, '--retry-delay=1.5s', '--insecure-discovery', '--trusted-ca-file', 'f', '--', '--nope'), {
+  t.same(read(...given, '--retry-delay=1.5s', '--insecure-discovery', '--', '--nope'), {
     listenHost: '::',
     listenPort: '0',
     endpoints: [
@@ -80,9 +80,10 @@ t.test('discovery', async (t) => {
   }
   const none = { domain: '', serviceName: '', insecure: false, caFile: '' }
   matches(t, valuesOf(), { discovery: none })
-  const given = ['--discovery-srv=a.test', '--discovery-srv-name', 'x', '--insecure-discovery', '--trusted-ca-file=f']
+  const given = ['--discovery-srv=a.test', '--discovery-srv-name', 'x', '--trusted-ca-file=f']
   const values = valuesOf(...given, '--endpoints=b:1')
-  matches(t, values, { discovery: { domain: 'a.test', serviceName: 'x', insecure: true, caFile: 'f' } })
+  matches(t, values, { discovery: { domain: 'a.test', serviceName: 'x', insecure: false, caFile: 'f' } })
+  matches(t, valuesOf('--discovery-srv=a.test', '--insecure-discovery'), { discovery: { insecure: true } })
   const found = { hostname: 'c.test', port: 2, priority: 1, weight: 0 }
   matches(t, gatewayOptions(values, [found]), { value: { endpoints: [found] } })
   matches(t, gatewayOptions(values, []), { value: { endpoints: [{ hostname: 'b', port: 1 }] } }, 'nothing was found')

@@ -118,7 +118,19 @@ const parseStartArgs = (args: readonly string[]): GatewayRequest => {
     retryDelayMs: flags.durationMs('retry-delay'),
     discovery: discoveryOf(flags, 'trusted-ca-file'),
   }
-  return { kind: 'start', values }
+  const problem = idleCaProblem(values.discovery)
+  return problem === undefined ? { kind: 'start', values } : exit(1, { stderr: `${problem}\n` })
+}
+
+/** Differs: etcd ignores the CA file here, although its name suggests that the gateway checks certificates. */
+function idleCaProblem({ caFile, domain, insecure }: DiscoveryOptions): string | undefined {
+  if (caFile === '') return undefined
+  if (domain !== '')
+    return insecure ? '--insecure-discovery turns --trusted-ca-file off: remove one of them' : undefined
+  return (
+    '--trusted-ca-file verifies only the endpoints of --discovery-srv: remove it. ' +
+    'The gateway passes TLS through, so clients and members must verify each other'
+  )
 }
 
 /** Checks the flag values, with etcd's error texts. `discovered` endpoints, if any, replace those of `--endpoints`. */

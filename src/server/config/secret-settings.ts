@@ -1,0 +1,88 @@
+// Reads the variables of Bitnami's image for root's password, and refuses a setting for that password or for the
+// encryption keys that is empty or misspelt. Such a member would start open or unencrypted.
+// etcd's own settings get no such checks: its sample file has empty ones, and Kubernetes injects similar variables.
+
+import { nearestName } from '../../base/index.js'
+import { FLAG_NAMES, envVariableOf, fileKeyOf } from './flag-table.js'
+import { hasProtection } from './protection.js'
+import type { Settings } from './settings.js'
+
+const PASSWORD_FILE = 'quorate-root-password-file'
+const KEYS = 'quorate-encryption-keys'
+const WITHOUT = { [PASSWORD_FILE]: 'without a password', [KEYS]: 'without encryption' } as const
+type SecretFlag = keyof typeof WITHOUT
+
+export const BITNAMI_PASSWORD = 'ETCD_ROOT_PASSWORD'
+export const BITNAMI_PASSWORD_FILE = 'ETCD_ROOT_PASSWORD_FILE'
+
+const VARIABLES: ReadonlyMap<string, SecretFlag> = new Map([
+  [envVariableOf(PASSWORD_FILE), PASSWORD_FILE],
+  [envVariableOf(KEYS), KEYS],
+  [BITNAMI_PASSWORD, PASSWORD_FILE],
+  [BITNAMI_PASSWORD_FILE, PASSWORD_FILE],
+])
+const KNOWN_VARIABLES: ReadonlySet<string> = new Set([...FLAG_NAMES.map(envVariableOf), ...VARIABLES.keys()])
+
+/** Keys that a configuration file may have in place of the right one. */
+const KEY_SPELLINGS: ReadonlyMap<string, SecretFlag> = new Map([
+  [PASSWORD_FILE, PASSWORD_FILE],
+  ['root-password-file', PASSWORD_FILE],
+  ['root-password', PASSWORD_FILE],
+  [KEYS, KEYS],
+  ['encryption-keys', KEYS],
+])
+
+/** Applies Bitnami's variables, unless there is a password file. As in that image, they count beside a file too. */
+export function useBitnamiPassword(settings: Settings, env: NodeJS.ProcessEnv): void {
+  if (settings.get(PASSWORD_FILE) !== '') return
+  const file = env[BITNAMI_PASSWORD_FILE] ?? ''
+  if (file === '') settings.rootPassword = env[BITNAMI_PASSWORD] ?? ''
+  else settings.replace(PASSWORD_FILE, file)
+}
+
+/** Returns the flag for the password or the keys that an unknown key of the configuration file probably means. */
+export const secretFlagNear = (key: string): SecretFlag | undefined =>
+  KEY_SPELLINGS.get(nearestName(key, KEY_SPELLINGS.keys()) ?? '')
+
+/** Returns the error for a password or keys that were meant, but that `settings` lack. */
+export function secretSettingsProblem(
+  settings: Settings,
+  env: NodeJS.ProcessEnv,
+  hasFile: boolean,
+): string | undefined {
+  for (const flag of [PASSWORD_FILE, KEYS] as const) {
+    if (hasProtection(settings, flag)) continue
+    const empty = (name: string): string =>
+      `${name} is empty, as from an unset variable: give it a value, or remove it to start ${WITHOUT[flag]}`
+    if (settings.isSet(flag)) return empty(hasFile ? fileKeyOf(flag)! : `--${flag}`)
+    if (!hasFile && env[envVariableOf(flag)] === '') return empty(envVariableOf(flag))
+    for (const variable of Object.keys(env)) {
+      const meant = variableNear(variable)
+      if (meant !== undefined && VARIABLES.get(meant) === flag && env[variable])
+        return `there is no variable ${variable}: write ${meant}, or unset it to start ${WITHOUT[flag]}`
+    }
+  }
+  return hasProtection(settings, PASSWORD_FILE) ? undefined : bitnamiProblem(env)
+}
+
+const withoutPrefix = (variable: string): string => variable.slice('ETCD_'.length)
+
+/** Compares without `ETCD_`, which would make all names look alike. Other programs' variables are never near. */
+function variableNear(variable: string): string | undefined {
+  if (!variable.startsWith('ETCD_') || KNOWN_VARIABLES.has(variable)) return undefined
+  const near = nearestName(withoutPrefix(variable), [...VARIABLES.keys()].map(withoutPrefix))
+  return near === undefined ? undefined : `ETCD_${near}`
+}
+
+/** Files for Bitnami's image often have an empty password, together with the permission to have none. */
+function bitnamiProblem(env: NodeJS.ProcessEnv): string | undefined {
+  const allowsNone = env['ALLOW_NONE_AUTHENTICATION'] ?? ''
+  if (/^(?:1|yes|true)$/i.test(allowsNone)) return undefined
+  const empty = [BITNAMI_PASSWORD, BITNAMI_PASSWORD_FILE].find((variable) => env[variable] === '')
+  if (empty === undefined && allowsNone === '') return undefined
+  const cause =
+    empty === undefined
+      ? 'ALLOW_NONE_AUTHENTICATION asks for a password'
+      : `${empty} is empty, as from an unset variable`
+  return `${cause}: set ${empty ?? BITNAMI_PASSWORD}, or set ALLOW_NONE_AUTHENTICATION=yes to start ${WITHOUT[PASSWORD_FILE]}`
+}

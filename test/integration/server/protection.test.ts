@@ -1,0 +1,331 @@
+// Each setting that concerns access or encryption gives its protection, or refuses the start: alone, empty, mistyped,
+// at the wrong place in a configuration file, and beside one. All in this process; protected-members.test.ts starts some.
+import t from 'tap'
+import { stringify } from 'yaml'
+import { silentLogger } from '#src/env/index.js'
+import { rootPasswordReader } from '#src/server/auth/password-file.js'
+import {
+  FLAG_GROUPS,
+  FLAG_NAMES,
+  type FlagName,
+  envVariableOf,
+  fileKeyOf,
+  flagDefinition,
+} from '#src/server/config/flag-table.js'
+import { type ServerConfig, optionName } from '#src/server/config/index.js'
+import { embeddedConfig } from '#src/server/embed/options.js'
+import { openClientTls, openPeerTls } from '#src/server/ports/tls.js'
+import { HandClock } from '#support/env.js'
+import { containing, matches, throws } from '#support/match.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
+import { type Given, errorOf, load, mustRun } from '#support/server/config.js'
+
+type Value = string | boolean | number | readonly string[]
+type Values = Partial<Record<FlagName, Value>>
+type SetUp = Awaited<ReturnType<typeof setUp>>
+
+interface Row {
+  readonly value: Value
+  /** Further settings with which `value` takes effect. */
+  readonly needs?: Values
+  /** Whether the member has what the setting asks for. */
+  readonly gives: (found: SetUp) => unknown
+  /** Outcomes without `needs`; with an empty value; with a slip in its variable or key; beside a file that lacks it. */
+  readonly alone: 'refused' | 'starts'
+  readonly empty: 'refused' | 'starts'
+  readonly mistyped: 'refused' | 'warns'
+  readonly beside: 'refused' | 'ignored'
+}
+
+const lab = new CertificateLab()
+t.teardown(() => lab.close())
+const [CA, CERT, KEY, CRL] = ['ca.crt', 'own.crt', 'own.key', 'ca.crl'].map((name) => lab.path(name)) as [
+  string,
+  string,
+  string,
+  string,
+]
+const BASE: Values = { 'data-dir': lab.path('data') }
+const HTTPS: Values = { 'listen-client-urls': 'https://127.0.0.1:1', 'advertise-client-urls': 'https://127.0.0.1:1' }
+const TLS: Values = { ...HTTPS, 'cert-file': CERT, 'key-file': KEY }
+const CHECKED: Values = { ...TLS, 'trusted-ca-file': CA }
+const PEER_HTTPS: Values = { 'listen-peer-urls': 'https://127.0.0.1:2' }
+const PEER_TLS: Values = { ...PEER_HTTPS, 'peer-cert-file': CERT, 'peer-key-file': KEY }
+const PEER_CHECKED: Values = { ...PEER_TLS, 'peer-trusted-ca-file': CA }
+const DISCOVERY: Values = { 'discovery-endpoints': ['https://127.0.0.1:3'], 'discovery-token': 't' }
+
+/** Protects a port, and has no effect without further settings. Templates leave such settings empty. */
+const ofPort = (value: Value, needs: Values, gives: Row['gives']): Row => ({
+  ...{ value, needs, gives },
+  ...{ alone: 'refused', empty: 'starts', mistyped: 'warns', beside: 'refused' },
+})
+/** Narrows what the member accepts wherever it applies. */
+const narrowing = (value: Value, needs: Values, gives: Row['gives']): Row => ({
+  ...ofPort(value, needs, gives),
+  alone: 'starts',
+})
+/** Opens or tunes something, or is the member's own login elsewhere: without it, the member is no less protected. */
+const harmless = (value: Value, needs: Values, gives: Row['gives']): Row => ({
+  ...narrowing(value, needs, gives),
+  beside: 'ignored',
+})
+const secret = (value: Value, gives: Row['gives']): Row => ({
+  ...{ value, gives },
+  ...{ alone: 'starts', empty: 'refused', mistyped: 'refused', beside: 'refused' },
+})
+
+const ROWS: Partial<Record<FlagName, Row>> = {
+  'cert-file': ofPort(CERT, TLS, ({ client }) => client),
+  'key-file': ofPort(KEY, TLS, ({ client }) => client),
+  'auto-tls': ofPort(true, HTTPS, ({ client }) => client),
+  'client-cert-auth': ofPort(true, CHECKED, ({ client }) => client?.requireClientCert && client.clientCas),
+  'trusted-ca-file': ofPort(CA, TLS, ({ client }) => client?.requireClientCert && client.clientCas),
+  'client-cert-allowed-hostname': ofPort(['a'], CHECKED, ({ client }) => client?.allowedHostnames.includes('a')),
+  'client-crl-file': ofPort(CRL, CHECKED, ({ client }) => client?.revoked),
+  'client-cert-file': harmless(CERT, { ...TLS, 'client-key-file': KEY }, (it) => it.config.tls.client.clientCertFile),
+  'client-key-file': harmless(KEY, { ...TLS, 'client-cert-file': CERT }, (it) => it.config.tls.client.clientKeyFile),
+  'peer-cert-file': ofPort(CERT, PEER_TLS, ({ peer }) => peer),
+  'peer-key-file': ofPort(KEY, PEER_TLS, ({ peer }) => peer),
+  'peer-auto-tls': ofPort(true, PEER_HTTPS, ({ peer }) => peer),
+  'peer-client-cert-auth': ofPort(true, PEER_CHECKED, ({ peer }) => peer?.requireClientCert && peer.clientCas),
+  'peer-trusted-ca-file': ofPort(CA, PEER_TLS, ({ peer }) => peer?.requireClientCert && peer.clientCas),
+  'peer-cert-allowed-cn': ofPort(['a'], PEER_CHECKED, ({ peer }) => peer?.allowedCommonNames.includes('a')),
+  'peer-cert-allowed-hostname': ofPort(['a'], PEER_CHECKED, ({ peer }) => peer?.allowedHostnames.includes('a')),
+  'peer-crl-file': ofPort(CRL, PEER_CHECKED, ({ peer }) => peer?.revoked),
+  'peer-client-cert-file': harmless(
+    CERT,
+    { ...PEER_TLS, 'peer-client-key-file': KEY },
+    ({ config }) => config.tls.peer.clientCertFile,
+  ),
+  'peer-client-key-file': harmless(
+    KEY,
+    { ...PEER_TLS, 'peer-client-cert-file': CERT },
+    ({ config }) => config.tls.peer.clientKeyFile,
+  ),
+  'peer-skip-client-san-verification': harmless(true, PEER_CHECKED, ({ peer }) => peer && !peer.clientNames),
+  'self-signed-cert-validity': harmless(2, {}, ({ config }) => config.tls.selfSignedValidityYears === 2),
+  'cipher-suites': narrowing(['TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256'], TLS, ({ client }) =>
+    client?.ciphers?.includes('ECDSA'),
+  ),
+  'tls-min-version': narrowing('TLS1.3', TLS, ({ client }) => client?.minVersion === 'TLSv1.3'),
+  'tls-max-version': harmless('TLS1.2', TLS, ({ client }) => client?.maxVersion === 'TLSv1.2'),
+  cors: harmless('http://a:1', {}, ({ config }) => config.flags.cors.includes('http://a:1')),
+  'host-whitelist': narrowing('a', {}, ({ config }) => config.flags['host-whitelist'].includes('a')),
+  'auth-token': narrowing(`jwt,sign-method=ES256,priv-key=${KEY}`, {}, ({ config }) => config.authToken.kind === 'jwt'),
+  'auth-token-ttl': harmless(7, {}, ({ config }) => config.flags['auth-token-ttl'] === 7),
+  'bcrypt-cost': harmless(7, {}, ({ config }) => config.bcryptCost === 7),
+  'discovery-cacert': harmless(CA, DISCOVERY, ({ config }) => config.discovery.caFile),
+  'discovery-cert': harmless(CERT, DISCOVERY, ({ config }) => config.discovery.certFile),
+  'discovery-key': harmless(KEY, DISCOVERY, ({ config }) => config.discovery.keyFile),
+  'discovery-user': harmless('a:b', DISCOVERY, ({ config }) => config.discovery.user),
+  'discovery-password': harmless('b', { ...DISCOVERY, 'discovery-user': 'a' }, ({ config }) => config.discovery.user),
+  'discovery-insecure-transport': harmless(false, DISCOVERY, ({ config }) => !config.discovery.insecureTransport),
+  'discovery-insecure-skip-tls-verify': harmless(true, DISCOVERY, ({ config }) => config.discovery.skipVerify),
+  'quorate-root-password-file': secret('path', ({ password }) => password === 'content of path'),
+  'quorate-encryption-keys': secret('path', ({ config }) => config.encryptionKeys === 'path'),
+}
+
+/** Words by which a flag outside the groups for security shows that it needs a row. */
+const SUBJECTS = /tls|cert|\bca\b|crl|cipher|passw|secret|credential|authenti|login|\buser|permission|crypt|access/i
+
+const argvOf = (values: Values): string[] => Object.entries(values).map(([flag, value]) => `--${flag}=${String(value)}`)
+const envOf = (values: Values): Record<string, string> =>
+  Object.fromEntries(Object.entries(values).map(([flag, value]) => [envVariableOf(flag as FlagName), String(value)]))
+
+/** Writes a configuration file. `keyOf` gives a key's path. */
+function fileOf(values: Values, keyOf = (flag: FlagName): string => fileKeyOf(flag)!): string {
+  const root: Record<string, unknown> = {}
+  for (const [flag, value] of Object.entries(values)) {
+    const path = keyOf(flag as FlagName).split('.')
+    const section = path.slice(0, -1).reduce((outer, key) => (outer[key] ??= {}) as Record<string, unknown>, root)
+    section[path.at(-1)!] = value
+  }
+  return stringify(root)
+}
+
+const formsOf = (values: Values): Given[] => [
+  { argv: argvOf(values) },
+  { env: envOf(values) },
+  { file: fileOf(values) },
+]
+
+async function setUp(config: ServerConfig) {
+  const parts = { clock: new HandClock(), logger: silentLogger }
+  const files = { readOperatorFile: async (path: string) => Buffer.from(`content of ${path}`) }
+  const [client, peer] = [(await openClientTls(config, parts)).listen, (await openPeerTls(config, parts)).listen]
+  return { config, client, peer, password: (await rootPasswordReader(config, files)?.())?.password }
+}
+
+const opened = (given: Given): Promise<SetUp> => setUp(mustRun(given).config)
+const outcomeOf = (given: Given): string => (load(given).kind === 'run' ? 'starts' : 'refused')
+const without = (values: Values, flag: FlagName): Values =>
+  Object.fromEntries(Object.entries(values).filter(([name]) => name !== flag))
+
+t.test('every flag that concerns access or encryption has a row', async (t) => {
+  const grouped = FLAG_GROUPS.filter(({ title }) => ['Security', 'Auth'].includes(title))
+  const concerned = FLAG_NAMES.filter((flag) => {
+    const { help, successor } = flagDefinition(flag)
+    return grouped.some(({ flags }) => flag in flags) || (successor === undefined && SUBJECTS.test(`${flag} ${help}`))
+  })
+  t.same(concerned.sort(), Object.keys(ROWS).sort())
+})
+
+t.test('the table', { skip: missingOpenssl }, async (t) => {
+  lab.createCa('ca')
+  lab.certificate('ca', 'own')
+  lab.revoke('ca')
+  const plain = await opened({})
+  for (const [flag, row] of Object.entries(ROWS) as [FlagName, Row][]) {
+    await t.test(flag, async (t) => {
+      const [own, variable, key] = [{ [flag]: row.value }, envVariableOf(flag), fileKeyOf(flag)!]
+      const whole = { ...BASE, ...row.needs, ...own }
+      t.notOk(row.gives(plain), 'not by default')
+      for (const given of formsOf(whole)) t.ok(row.gives(await opened(given)), 'takes effect')
+
+      for (const given of formsOf(own)) {
+        t.equal(outcomeOf(given), row.alone, 'alone')
+        if (row.alone === 'refused') matches(t, errorOf(given), containing(`remove ${given.file ? key : `--${flag}`}`))
+      }
+      if (row.alone === 'refused') {
+        const options = { [optionName(flag)]: row.value }
+        throws(t, () => embeddedConfig(options), { name: 'OptionRefused', message: containing(`remove --${flag}`) })
+      }
+
+      // As in etcd, an empty flag of these two is an invalid value.
+      const isText =
+        [row.value].flat().every((each) => typeof each === 'string') && !['cors', 'cipher-suites'].includes(flag)
+      const nothing = key.split('.').reduceRight((inner, name) => `{${name}: ${inner}}`, 'null')
+      for (const given of [
+        { env: { [variable]: '' } },
+        { file: nothing },
+        ...(isText ? [{ argv: [`--${flag}=`] }] : []),
+      ]) {
+        t.equal(outcomeOf(given), row.empty, 'empty')
+        if (row.empty === 'refused') t.match(errorOf(given), /is empty, as from an unset variable/)
+      }
+
+      t.equal(outcomeOf({ argv: [`--${flag}x=${String(row.value)}`] }), 'refused', 'a mistyped flag')
+      for (const given of [{ env: { [`${variable}X`]: String(row.value) } }, { file: fileOf(own, () => `${key}x`) }]) {
+        const { kind, earlyLines, lines } = load(given)
+        const warns = [...earlyLines, ...lines].some(({ message }) => /unrecognized env|unknown key/.test(message))
+        t.equal(kind === 'exit' ? 'refused' : warns && 'warns', row.mistyped, 'mistyped')
+      }
+
+      for (const given of [{ argv: argvOf(own) }, { env: envOf(own) }]) {
+        const lacking = { ...given, file: fileOf(BASE) }
+        t.equal(outcomeOf(lacking), row.beside === 'refused' ? 'refused' : 'starts', 'beside a file')
+        if (row.beside === 'refused') matches(t, errorOf(lacking), containing(`set ${key} in that file`))
+        t.ok(row.gives(await opened({ ...given, file: fileOf(whole) })), 'beside a file that has it')
+      }
+
+      if (row.beside === 'ignored') return
+      const misplaced = fileOf(own, () => (key.includes('.') ? flag : `socket-options.${key}`))
+      matches(t, errorOf({ file: misplaced }), containing(`write it as ${key.split('.').at(-1)}, `))
+    })
+  }
+})
+
+t.test('certificates are checked only with TLS, a certificate that is not generated, and a CA file', async (t) => {
+  for (const [prefix, urls, checked, flags] of [
+    ['', HTTPS, CHECKED, ['client-cert-auth', 'client-cert-allowed-hostname', 'client-crl-file']],
+    [
+      'peer-',
+      PEER_HTTPS,
+      PEER_CHECKED,
+      ['peer-client-cert-auth', 'peer-cert-allowed-cn', 'peer-cert-allowed-hostname', 'peer-crl-file'],
+    ],
+  ] as const) {
+    const [ca, auto] = [`${prefix}trusted-ca-file`, `${prefix}auto-tls`] as const
+    for (const flag of [ca, ...flags]) {
+      const own = { [flag]: ROWS[flag]!.value }
+      const plain = { ...checked, ...own, [Object.keys(urls)[0]!]: 'http://127.0.0.1:1' }
+      for (const given of formsOf(plain)) t.match(errorOf(given), /open and unencrypted.*write https:/, flag)
+      for (const given of formsOf({ ...urls, [auto]: true, [ca]: CA, ...own }))
+        t.match(errorOf(given), /would admit anybody, because \S*auto-tls checks no certificates/, flag)
+      for (const given of formsOf({ ...checked, [auto]: true, ...own })) t.equal(outcomeOf(given), 'starts', flag)
+      if (flag === ca) continue
+      for (const given of formsOf({ ...without(checked, ca), ...own }))
+        t.match(errorOf(given), /because it has no CA file: set \S*trusted-ca-file, or remove/, flag)
+    }
+  }
+  const names = { 'client-cert-allowed-hostname': ['a'] }
+  const byCommonName = (values: Values) => fileOf({ ...values, ...names }).replace('allowed-hostname', 'allowed-cn')
+  t.match(errorOf({ file: byCommonName(TLS) }), /no CA file: .* or remove client-transport-security\.allowed-cn$/)
+  t.equal(outcomeOf({ file: byCommonName(CHECKED), env: envOf(names) }), 'starts')
+})
+
+t.test('TLS files pass wherever some URL uses them', async (t) => {
+  const metrics = { ...without(CHECKED, 'listen-client-urls'), 'listen-metrics-urls': 'https://127.0.0.1:4' }
+  const dialing = {
+    ...without(PEER_CHECKED, 'listen-peer-urls'),
+    'initial-cluster': 'default=http://localhost:2380,b=https://127.0.0.1:5',
+  }
+  const discovery = { ...DISCOVERY, 'discovery-cacert': CA }
+  for (const [values, outcome] of [
+    [
+      { ...CHECKED, 'client-cert-auth': true, 'listen-client-urls': 'https://127.0.0.1:1,http://127.0.0.1:6' },
+      'starts',
+    ],
+    [{ ...CHECKED, 'listen-client-urls': 'unixs://socket:1' }, 'starts'],
+    [{ ...CHECKED, 'listen-client-urls': 'unix://socket:1' }, 'refused'],
+    [{ ...PEER_CHECKED, 'listen-peer-urls': 'https://127.0.0.1:2,http://127.0.0.1:6' }, 'starts'],
+    [metrics, 'starts'],
+    [{ ...metrics, 'client-cert-auth': true }, 'refused'],
+    [dialing, 'starts'],
+    [{ ...dialing, 'peer-client-cert-auth': true }, 'refused'],
+    [{ ...discovery, 'discovery-endpoints': ['127.0.0.1:3'] }, 'starts'],
+    [{ ...discovery, 'discovery-endpoints': ['http://127.0.0.1:3'] }, 'refused'],
+  ] satisfies [Values, string][])
+    for (const given of formsOf(values)) t.equal(outcomeOf(given), outcome, JSON.stringify(given))
+})
+
+t.test('a line that slips out of its section, or ends the file early, is refused', async (t) => {
+  const both = fileOf({ ...CHECKED, ...PEER_CHECKED })
+  const slipped = (section: string, line: string) =>
+    `${fileOf(without({ ...CHECKED, ...PEER_CHECKED }, section as FlagName))}${line}\n`
+  t.match(errorOf({ file: slipped('trusted-ca-file', `trusted-ca-file: ${CA}`) }), /below client-transport-security/)
+  t.match(errorOf({ file: slipped('peer-trusted-ca-file', `trusted-ca-file: ${CA}`) }), /below peer-transport-security/)
+  t.equal(outcomeOf({ file: `${both}trusted-ca-file: ${CA}\n` }), 'starts', 'both ports have it')
+  t.equal(outcomeOf({ file: 'client-cert-auth: false\ncert-file:\n' }), 'starts', 'these ask for nothing')
+  for (const [file, line] of [
+    [` name: a\n\n${both}`, 3],
+    [`{"name": "a"}\n${both}`, 2],
+    [`name: a\n---\n${both}`, 2],
+  ] as const)
+    matches(t, errorOf({ file }), containing(`line ${line}: `))
+  t.match(errorOf({ file: ` name: a\n${both}` }), /indented less than the first key.*keep the name and data-dir/)
+  t.equal(outcomeOf({ file: `---\nname: a\n${both}---\n# nothing\n` }), 'starts')
+})
+
+t.test("Bitnami's variables give the password, and never show it", async (t) => {
+  const [password, file] = [{ ETCD_ROOT_PASSWORD: 'hush\n' }, { ETCD_ROOT_PASSWORD_FILE: 'path' }]
+  const none = { ALLOW_NONE_AUTHENTICATION: 'yes' }
+  const ours = { ETCD_QUORATE_ROOT_PASSWORD_FILE: 'ours' }
+  for (const [given, expected] of [
+    [{ env: password }, 'hush'],
+    [{ env: password, file: 'name: a' }, 'hush'],
+    [{ env: { ...password, ...none } }, 'hush'],
+    [{ env: { ...password, ETCD_QUORATE_ROOT_PASSWORD_FILE: '', ALLOW_NONE_AUTHENTICATION: 'no' } }, 'hush'],
+    [{ env: file }, 'content of path'],
+    [{ env: { ...password, ...file }, file: 'name: a' }, 'content of path'],
+    [{ env: { ...password, ...file, ...ours } }, 'content of ours'],
+    [{ env: { ETCD_ROOT_PASSWORD: '', ...ours } }, 'content of ours'],
+    [{ env: { ETCD_ROOT_PASSWORD: '', ...none } }, undefined],
+    [{ env: none }, undefined],
+  ] satisfies [Given, string | undefined][]) {
+    const { config, earlyLines, lines } = mustRun(given)
+    t.equal((await setUp(config)).password, expected, JSON.stringify(given))
+    t.notMatch(JSON.stringify([earlyLines, lines, config.startFields, config.flags]), /hush|unrecognized.*=ETCD_ROOT/)
+  }
+  for (const [env, remedy] of [
+    [{ ETCD_ROOT_PASSWORD: '' }, none],
+    [{ ETCD_ROOT_PASSWORD_FILE: '' }, file],
+    [{ ALLOW_NONE_AUTHENTICATION: 'no' }, password],
+    [{ ETCD_ROOT_PASWORD: 'hush' }, password],
+    [{ ETCD_QUORATE_ROOT_PASSWORD: 'hush' }, ours],
+  ] as const) {
+    matches(t, errorOf({ env }), containing(Object.keys(remedy)[0]!))
+    t.notMatch(JSON.stringify(load({ env })), /hush/)
+    t.equal(outcomeOf({ env: { ...env, ...remedy } }), 'starts')
+  }
+})
