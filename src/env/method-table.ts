@@ -12,6 +12,11 @@ export interface Codec<T> {
    * @throws MalformedMessage
    */
   decode(bytes: Uint8Array, start: number, end: number): T
+  /**
+   * Returns the memory that `decode` would take for the items of a request's lists, or 0 if that is too little to count.
+   * A transport reserves it before it decodes a unary request. Never throws.
+   */
+  readonly decodedBytes?: ((bytes: Uint8Array, start: number, end: number) => number) | undefined
   /** Encodes a message. The caller owns the result. */
   encode(message: T): Uint8Array
   /** Returns the bytes of `encode` as read-only pieces, if that saves a copy. A transport need not call it. */

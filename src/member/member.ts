@@ -380,8 +380,8 @@ export class Member implements MemberApi {
     return new AuthorizedWatchStream(this.#loop.apply.machine.permissions, caller, this.watches.openStream(sink))
   }
 
-  hasRoomFor(request: etcdserverpb.InternalRaftRequest): boolean {
-    return this.#loop.apply.machine.fitsQuota(quotaCostOf(request))
+  hasRoomFor(request: etcdserverpb.InternalRaftRequest, costBytes = quotaCostOf(request)): boolean {
+    return this.#loop.apply.machine.fitsQuota(costBytes)
   }
 
   raiseNoSpace(done: () => void): void {

@@ -4,7 +4,7 @@
 // stages: first the service ends it, and the status follows when all sources are sent. In between, a deadline or a
 // shutdown can still cut the call short, and metrics count it as open.
 
-import { type Endpoint, type Invoker, NOT_STARTED } from '../../api/invoker/index.js'
+import { type Endpoint, type Invoker, type LargeRequestLimiter, NOT_STARTED } from '../../api/invoker/index.js'
 import { poison, EMPTY_BYTES } from '../../base/index.js'
 import {
   type MemoryAllowance,
@@ -27,7 +27,6 @@ import { Http2Error, type Http2Stream, type Http2Request, type StreamReader, siz
 import { RESPONSE_FIELDS, failureFields, trailersOf } from './response-fields.js'
 import { Deadline, type DeadlineOwner, type Deadlines } from './deadlines.js'
 import { MESSAGE_HEAD_BYTES, isStatus, decompressMessage } from './framing.js'
-import type { LargeRequestLimiter } from './large-requests.js'
 import { GRPC_LIMITS } from './limits.js'
 
 /** State shared by all calls of a server. */
@@ -240,7 +239,15 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
     return true
   }
 
-  /** Decodes a request message; undefined when it is invalid, which ends the call with the reason. */
+  /** Reports whether there is memory to decode the request `bytes[start, end)` now. */
+  protected mayDecode(_bytes: Uint8Array, _start: number, _end: number): boolean {
+    return true
+  }
+
+  /**
+   * Decodes a request message. Returns undefined when it is invalid, which ends the call with the reason, or when it has
+   * to wait (`mayDecode`).
+   */
   protected decode(
     method: Method,
     flag: number,
@@ -270,6 +277,7 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
         start = 0
         end = plain.length
       }
+      if (!this.mayDecode(bytes, start, end)) return undefined
       return { message: method.request.decode(bytes, start, end), bytes, start, end }
     } catch (error) {
       if (error instanceof Error && error.name === 'MalformedMessage') this.cut('canceled', malformed)

@@ -1,7 +1,9 @@
+import { gzipSync } from 'node:zlib'
 import t from 'tap'
 import { framed } from '#support/net.js'
 import { Bench } from '#support/net/grpc.js'
 import { frame } from '#support/net/http2.js'
+import { UPLOAD_MS } from '../../api/invoker/index.js'
 import type { GrpcServerOptions } from '../grpc-server.js'
 import { GRPC_LIMITS } from './limits.js'
 
@@ -58,7 +60,7 @@ t.test('a slow sender lets others pass, and waits for them when it is done', asy
   const { bench, begin, credited } = setup()
   const [slow, quick] = [begin(200_000), begin()]
   t.same(await credited(), [1])
-  await bench.clock.advance(GRPC_LIMITS.uploadMs)
+  await bench.clock.advance(UPLOAD_MS)
   t.same(await credited(), [1, 3])
   await quick.finish()
   await slow.finish()
@@ -85,7 +87,7 @@ t.test('without memory one request passes at a time, and only a slow sender is r
   await first.finish()
   bench.lists[0]!.respond(Buffer.of(1))
   t.same([await credited(), first.exchange.end], [[1, 3], 'status 0'])
-  await bench.clock.advance(2 * GRPC_LIMITS.uploadMs)
+  await bench.clock.advance(2 * UPLOAD_MS)
   await slow.finish()
   t.equal(slow.exchange.end, 'status 8')
 })
@@ -171,4 +173,29 @@ t.test('a request with a reservation gets the credit for all its bytes at once',
   client.cancel(first!)
   await bench.clock.settle()
   for (const { id } of [first!, second!]) t.ok(client.credits.get(id)! + GRPC_LIMITS.firstWindowBytes >= bytes.length)
+})
+
+t.test('requests with long lists wait for the memory of their items, also compressed ones', async (t) => {
+  const { bench, client } = setup()
+  const lists = (mib: number): Buffer => Buffer.alloc(mib + 1, 'L')
+  const compressed = framed(gzipSync(lists(10)))
+  compressed[0] = 1
+  const state = async (): Promise<number[]> => {
+    await bench.clock.settle()
+    return [bench.lists.length, bench.server.reservedBytes / 2 ** 20]
+  }
+  client.call('List', {}, [framed(lists(10))])
+  const leaving = client.call('List', {}, [framed(lists(10))])
+  client.call('List', {}, [framed(lists(100))])
+  client.call('List', { 'grpc-encoding': 'gzip' }, [compressed])
+  t.same(await state(), [1, 10])
+  client.call('List')
+  t.same(await state(), [2, 10], 'an ordinary request passes')
+  client.cancel(leaving)
+  bench.lists[0]!.respond(Buffer.of(1))
+  t.same(await state(), [3, 100], 'one beyond the limit runs alone')
+  bench.lists[2]!.respond(Buffer.of(1))
+  t.same(await state(), [4, 10])
+  bench.lists[3]!.respond(Buffer.of(1))
+  t.same([await state(), bench.server.partialBytes], [[4, 0], 0])
 })

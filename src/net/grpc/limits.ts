@@ -26,8 +26,6 @@ export const GRPC_LIMITS = {
   raisedPart: 1 / 2,
   /** Fraction of the memory for incomplete requests that may go to large ones which flow control does not hold back. */
   unpacedPart: 3 / 4,
-  /** Time after which a large request that is still incomplete loses its reserved memory to waiting requests. */
-  uploadMs: 1000,
   /** Estimated memory of an idle connection, and of an idle streaming call. */
   connectionBytes: 32 * 1024,
   streamBytes: 3 * 1024,

@@ -1,5 +1,6 @@
 // The gRPC server: manages its connections and closes them together.
 
+import { LargeRequestLimiter } from '../../api/invoker/index.js'
 import type { Socket } from 'node:net'
 import type { Timer } from '../../env/index.js'
 import type { GrpcServer, GrpcServerOptions } from '../grpc-server.js'
@@ -8,7 +9,6 @@ import type { ServerContext } from './call.js'
 import { GrpcConnection } from './connection.js'
 import { Deadlines } from './deadlines.js'
 import { HttpBridge } from './http-bridge.js'
-import { LargeRequestLimiter } from './large-requests.js'
 import { GRPC_LIMITS } from './limits.js'
 import { InitialWindowTuner } from './initial-window-tuner.js'
 
@@ -92,7 +92,8 @@ class OwnGrpcServer implements GrpcServer {
   }
 
   get reservedBytes(): number {
-    return this.#context.largeRequests.reservedBytes
+    const { largeRequests, invoker } = this.#context
+    return largeRequests.reservedBytes + invoker.decodedRequests.reservedBytes
   }
 
   get outputBytes(): number {

@@ -1,13 +1,12 @@
 // A call with one request and one response.
 
-import type { AdapterUnaryCall, UnaryEndpoint } from '../../api/invoker/index.js'
+import type { AdapterUnaryCall, LargeRequest, UnaryEndpoint } from '../../api/invoker/index.js'
 import type { ResponseWatcher, CancelCause, Status } from '../../env/index.js'
 import { grpcStatuses } from './grpc-text.js'
 import { HTTP2_LIMITS, type Http2Stream, type Http2Request } from '../http2/index.js'
 import { readUint32 } from '../http2/protocol.js'
 import { BaseCall, type ConnectionContext } from './call.js'
 import { MESSAGE_HEAD_BYTES, MessageReader } from './framing.js'
-import type { LargeRequest } from './large-requests.js'
 import { GRPC_LIMITS } from './limits.js'
 
 const NO_BYTES = new Uint8Array(0)
@@ -21,6 +20,8 @@ export class UnaryRpc extends BaseCall implements AdapterUnaryCall, LargeRequest
   #isReceived = false
   /** Set while this call has memory reserved in `LargeRequestLimiter`, or waits for it there. */
   #isLarge = false
+  /** The same, for `Invoker.decodedRequests`. */
+  #hasLongLists = false
   /** The encoded request is `#bytes[#start, #end)`. It is kept only while the call waits to start, or for `watcher`. */
   #bytes: Uint8Array = NO_BYTES
   #start = 0
@@ -122,6 +123,15 @@ export class UnaryRpc extends BaseCall implements AdapterUnaryCall, LargeRequest
     return this.server.largeRequests.has(this)
   }
 
+  protected override mayDecode(bytes: Uint8Array, start: number, end: number): boolean {
+    const { decodedRequests } = this.server.invoker
+    if (this.#hasLongLists) return decodedRequests.has(this)
+    const decodedBytes = this.#endpoint.method.request.decodedBytes?.(bytes, start, end) ?? 0
+    if (decodedBytes === 0) return true
+    this.#hasLongLists = true
+    return decodedRequests.reserve(this, decodedBytes)
+  }
+
   protected override reportEnd(status: Status): void {
     if (this.connection.waiting.size > 0) this.connection.waiting.delete(this)
     this.#release()
@@ -141,11 +151,16 @@ export class UnaryRpc extends BaseCall implements AdapterUnaryCall, LargeRequest
       this.#invoke(flag, bytes, start, end)
       return
     }
-    if (!this.countHeld(end - start)) return
+    if (this.#keep(flag, bytes, start, end) && isReserved) this.#startLater()
+  }
+
+  /** Keeps the request for `start`. Returns false if there is no memory for that, which ends the call. */
+  #keep(flag: number, bytes: Uint8Array, start: number, end: number): boolean {
+    if (!this.countHeld(end - start)) return false
     this.#flag = flag
     // Copy the request: a view would keep the whole socket chunk in memory while the call waits.
     this.#bytes = new Uint8Array(bytes.subarray(start, end))
-    if (isReserved) this.#startLater()
+    return true
   }
 
   #mustWaitForOutput(): boolean {
@@ -159,7 +174,12 @@ export class UnaryRpc extends BaseCall implements AdapterUnaryCall, LargeRequest
   #startLater(): void {
     if (!this.#mustWaitForOutput()) return this.server.slices.soon(() => this.start())
     // Give up the reserved memory, so that a client that reads no responses does not block others' large requests.
-    if (this.#isLarge) this.server.clock.soon(() => this.#release())
+    if (this.#isLarge || this.#hasLongLists) {
+      this.server.clock.soon(() => {
+        // A call that has started meanwhile may wait for memory again, and would lose its place.
+        if (this.connection.waiting.has(this)) this.#release()
+      })
+    }
     this.connection.waiting.add(this)
   }
 
@@ -174,6 +194,10 @@ export class UnaryRpc extends BaseCall implements AdapterUnaryCall, LargeRequest
   }
 
   #release(): void {
+    if (this.#hasLongLists) {
+      this.#hasLongLists = false
+      this.server.invoker.decodedRequests.release(this)
+    }
     if (!this.#isLarge) return
     this.#isLarge = false
     this.server.largeRequests.release(this)
@@ -182,7 +206,11 @@ export class UnaryRpc extends BaseCall implements AdapterUnaryCall, LargeRequest
   /** Decodes the request, and passes it to the invoker. */
   #invoke(flag: number, bytes: Uint8Array, start: number, end: number): void {
     const received = this.decode(this.#endpoint.method, flag, bytes, start, end, grpcStatuses.malformedRequest)
-    if (received === undefined) return
+    if (received === undefined) {
+      // The call waits for memory to decode its request, until `onReserved`.
+      if (!this.isEnded) this.#keep(flag, bytes, start, end)
+      return
+    }
     if (this.#endpoint.method.endless === true && !this.keepRequest(received.end - received.start)) return
     this.#bytes = received.bytes
     this.#start = received.start

@@ -27,6 +27,11 @@ const BYTES: Codec<Message> = {
   decode: (bytes, start, end) => bytes.subarray(start, end),
   encode: (message) => message as Uint8Array,
 }
+/** A request that begins with `L` has lists that take 1 MiB for each of its other bytes. */
+const LISTS: Codec<Message> = {
+  ...BYTES,
+  decodedBytes: (bytes, start, end) => (bytes[start] === 0x4c ? (end - start - 1) * 2 ** 20 : 0),
+}
 const LARGE: Codec<Message> = { ...BYTES, source: (message) => (message instanceof Uint8Array ? undefined : message) }
 export const OPEN_WINDOW = 2 ** 30
 
@@ -54,7 +59,7 @@ export class Bench {
       }),
       unaryMethod<Message, Message>({
         name: 'List',
-        request: BYTES,
+        request: LISTS,
         response: LARGE,
         handle: (_request, call) => {
           call.onCancel((cause) => this.canceled.push(cause))

@@ -2,10 +2,15 @@
 // answered. If it does not fit, it waits in order of arrival: its stream gets no flow-control credit, so the rest of
 // the request stays at the client.
 //
+// A request with long lists then reserves a second time, for their decoded items (`Invoker.decodedRequests`). With one
+// limiter for both, two requests that hold their first reservation would wait for each other.
+//
 // Rejected: pausing the socket. Small requests, pings and window updates would wait behind the large ones.
 
 import type { MemoryAllowance, Clock, Timer } from '../../env/index.js'
-import { GRPC_LIMITS } from './limits.js'
+
+/** Time after which a large request that is still incomplete loses its reserved memory to waiting requests. */
+export const UPLOAD_MS = 1000
 
 export interface LargeRequest {
   /** Whether the whole request has arrived. */
@@ -44,7 +49,7 @@ export class LargeRequestLimiter {
     if (this.#reserved.has(request)) return true
     if (this.#waiting.size === 0 && this.#take(request, sizeBytes)) return true
     this.#waiting.set(request, sizeBytes)
-    this.#timer ??= this.#clock.every(GRPC_LIMITS.uploadMs, () => this.#passSlowSenders())
+    this.#timer ??= this.#clock.every(UPLOAD_MS, () => this.#passSlowSenders())
     return false
   }
 
@@ -71,11 +76,11 @@ export class LargeRequestLimiter {
   }
 
   /**
-   * Takes the reservation away from requests that are still incomplete after `uploadMs`, so that slow clients do not
+   * Takes the reservation away from requests that are still incomplete after `UPLOAD_MS`, so that slow clients do not
    * block the queue. Such a client may go on sending, and its request reserves again when it is complete.
    */
   #passSlowSenders(): void {
-    const oldMs = this.#clock.monotonicMs() - GRPC_LIMITS.uploadMs
+    const oldMs = this.#clock.monotonicMs() - UPLOAD_MS
     for (const [request, { sinceMs }] of [...this.#reserved]) {
       if (!request.isReceived && sinceMs <= oldMs) this.release(request)
     }
