@@ -7,6 +7,7 @@ import { REVISION_BUMP } from '#src/base/index.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { FLAG_ORDER } from '#src/server/bootstrap/plan.js'
 import { DiskSpace } from '#src/server/disk/disk-space.js'
+import { WITNESS } from './server/bucket.js'
 import { KV } from './server/client.js'
 import { DATA_DIR } from './server/disks.js'
 import type { Machine } from './server/machine.js'
@@ -216,7 +217,7 @@ await playAll({
     copy.disks = await all[0].disks.copy()
     const isRefused = async (): Promise<void> => {
       copy.startOnce([...stage.flags('auto', [copy]), FORCE])
-      assert.match(await stage.exit(copy), /may be member \w+ or a copy.*--initial-cluster with only itself/)
+      assert.match(await stage.exit(copy), /may be a member or a copy.*--initial-cluster with only itself/)
     }
     await isRefused()
     all[0].wipe()
@@ -235,7 +236,46 @@ await playAll({
     copy.disks = await all[0].disks.copy()
     await stage.serve(all[0])
     copy.startOnce([...stage.flags('auto', [copy]), FORCE])
-    assert.match(await stage.exit(copy), /may be member \w+ or a copy/)
+    assert.match(await stage.exit(copy), /may be a member or a copy/)
+  },
+
+  async 'a refused order does not act when the quorum pauses, but a new one does'(stage) {
+    const all = (await stage.bootstrapOnce(3)) as Three
+    await all[0].stop()
+    const copy = stage.newMachine()
+    copy.disks = await all[0].disks.copy()
+    const flags = [...stage.flags('auto', [copy]), FORCE]
+    for (let i = 0; i < 2; i++) {
+      copy.startOnce(flags)
+      assert.match(await stage.exit(copy), /may be a member or a copy.*--quorate-force-once and a new ID/)
+      await stopAll(all)
+    }
+    await stage.serve(copy, [...flags, '--quorate-force-once=1'])
+    assert.equal(sizeAt(copy), 1)
+  },
+
+  async 'one of two voters is not forced beside a partner that has its address'(stage) {
+    const [a, b] = (await stage.bootstrapOnce(2, 'auto')) as [Machine, Machine]
+    await stopAll([a, b])
+    ;[a.disks, b.disks] = [b.disks, a.disks]
+    const flags = [`--initial-cluster=${a.name}=${b.peerUrl},${b.name}=${a.peerUrl}`, '--initial-cluster-state=auto']
+    a.startOnce([...flags, `--name=${b.name}`])
+    await stage.world.timeline.sleep(3000)
+    b.startOnce([...flags, `--name=${a.name}`, FORCE])
+    assert.match(await stage.exit(b), /may be a member or a copy/)
+  },
+
+  async 'a read replica is not forced beside a voter that may serve alone'(stage) {
+    const [holder, stale] = (await stage.bootstrapOnce(2, 'auto', WITNESS)) as [Machine, Machine]
+    const replica = stage.newMachine()
+    await stage.serve(replica, [...stage.flags('auto', [holder, stale]), '--quorate-learner-reads'])
+    await stage.world.timeline.sleep(3000)
+    await replica.stop()
+    stale.kill()
+    await stage.put(holder, 'alone')
+    await stage.serve(replica, [...replica.flags, FORCE])
+    assert.match(replica.log, IGNORED)
+    await stage.put(holder, 'k')
   },
 
   async 'a flag that an empty directory has ignored does not act later'(stage) {

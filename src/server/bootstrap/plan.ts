@@ -2,7 +2,8 @@
 // state of the data directory (the "survey"), and the results of earlier steps. The rules are tried in the order of
 // `RULES`, and the first that returns a step wins.
 
-import type { ServerConfig } from '../config/index.js'
+import { createHash } from 'node:crypto'
+import { type ServerConfig, urlTexts } from '../config/index.js'
 import { KeyRefused, StoreFileCorrupt } from '../../env/index.js'
 import { NO_INDEX, hexId } from '../../base/index.js'
 import { type FirstStart, SnapshotLost } from '../../member/index.js'
@@ -26,6 +27,8 @@ export interface StartSettings extends Pick<
 > {
   /** With `--quorate-force-once`, the name of the file which records that its ID has been used. */
   readonly forceOrder?: string | undefined
+  /** Name of the file which records that an order with these flags was refused. */
+  readonly refusedOrder?: string | undefined
   readonly configured?: ConfiguredCluster | undefined
   readonly hasKeys: boolean
   /** The flags have `--quorate-restore-from`. */
@@ -39,11 +42,19 @@ export interface StartSettings extends Pick<
 export function startSettingsOf(config: ServerConfig, canBeReplaced: boolean, nowMs: number): StartSettings {
   const { initialClusterState, forceNewCluster, selfHealing, memberDir, snapDir, walDir } = config
   const [hasKeys, restores] = [config.encryptionKeys !== '', config.restoreFrom !== '']
+  const identity = [
+    config.name,
+    urlTexts(config.advertisePeerUrls),
+    config.flags['initial-cluster'],
+    initialClusterState,
+  ]
+  const order = JSON.stringify([...identity, config.witnessUrl, config.flags['quorate-force-once']])
   return {
     initialClusterState,
     forceNewCluster,
     forceOrder:
       config.flags['quorate-force-once'] === '' ? undefined : `order.force.${config.flags['quorate-force-once']}.done`,
+    refusedOrder: `order.refused.${createHash('sha256').update(order).digest('hex').slice(0, 16)}`,
     selfHealing,
     memberDir,
     snapDir,
@@ -71,7 +82,7 @@ export interface StepResults {
    */
   readonly loss?: Error | undefined
   /** For an order to force a new cluster: whether the members that run are a quorum, once they were asked. */
-  readonly hasQuorum?: boolean
+  readonly hasQuorum?: boolean | 'may be a copy'
   /** The cluster was asked whether it still has this member. */
   readonly isMember?: boolean
   /** The log belongs to a bootstrap that can never have a leader. */
@@ -287,13 +298,22 @@ function forgottenOrder(settings: RuleSettings, survey: DirectorySurvey): StartS
 
 /**
  * Rule: no cluster is forced beside a quorum. The order counts as used, or it would split the cluster at a later start,
- * when the others happen to be down.
+ * when the others happen to be down. A possible copy must not join either, so its refusal is recorded instead.
  */
-function runningCluster(settings: RuleSettings, { log }: DirectorySurvey, results: StepResults): StartStep | undefined {
-  if (!settings.isForced || !settings.canBeReplaced || log !== 'present') return undefined
+function runningCluster(settings: RuleSettings, survey: DirectorySurvey, results: StepResults): StartStep | undefined {
+  const { refusedOrder = '' } = settings
+  if (!settings.isForced || !settings.canBeReplaced || survey.log !== 'present') return undefined
+  if (survey.orders.includes(refusedOrder)) return refuse(new Error(MAY_BE_COPY))
   if (results.hasQuorum === undefined) return { kind: 'check quorum' }
+  if (results.hasQuorum === 'may be a copy') return { kind: 'record order', name: refusedOrder }
   return results.hasQuorum ? ignore(settings, 'the members that run are a quorum') : undefined
 }
+
+const MAY_BE_COPY =
+  "the cluster had a quorum that does not list this process's peer URL, so it may be a member or a copy of its data. If " +
+  'it is the member, start it without the flag that forces a new cluster. For a separate cluster, give it an ' +
+  '--initial-advertise-peer-urls of its own, an --initial-cluster with only itself, --initial-cluster-state=new, and ' +
+  `no --quorate-witness. If that quorum is lost, ${FORCE_AGAIN}`
 
 const DISK_LOST =
   'the disk of this member was lost, and it cannot be rebuilt from the others now; start it again when they have a quorum, ' +

@@ -125,6 +125,7 @@ async function run(
   switch (step.kind) {
     case 'check quorum': {
       const running = await untilAborted(signal, runningQuorum(config, dataDir.fs, parts.sameHistoryGet))
+      if (running === 'may be a copy') return { results: { hasQuorum: running }, isUnchanged: true }
       if (running.length > 0) logger.info('the cluster has a quorum', { running: running.map(({ name }) => name) })
       return { results: { hasQuorum: running.length > 0 }, isUnchanged: true }
     }

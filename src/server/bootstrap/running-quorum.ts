@@ -11,14 +11,14 @@ import { MEMBER_LIST_TIMEOUT_MS, newReplacementRecord, otherPeerUrls, ownMembers
 
 /**
  * Returns the running voters that are a quorum, with this member or without it; none if there is no such quorum. It
- * goes by their member lists, since this member's own may be outdated or corrupt.
- * @throws Error with both remedies, if the flags do not show whether this is the member or a copy of it
+ * goes by their member lists, since this member's own may be outdated or corrupt. With `may be a copy`, there is such a
+ * quorum, and the flags do not show whether this process is the member.
  */
 export async function runningQuorum(
   config: ServerConfig,
   fs: FileSystem,
   httpGet: PeerHttpGet,
-): Promise<readonly MemberRecord[]> {
+): Promise<readonly MemberRecord[] | 'may be a copy'> {
   const own = await ownMembership(undefined, config, fs)
   if (own === undefined) return []
   const lists = new Map<string, readonly MemberRecord[] | undefined>()
@@ -39,12 +39,14 @@ export async function runningQuorum(
     const self = members.find(({ id }) => id === own.id)
     const voters = members.filter(({ isLearner }) => !isLearner)
     const running = voters.filter((voter) => voter !== self && voter.peerUrls.some((url) => lists.get(url)))
-    // One of two voters may serve alone with its witness, and forcing would take that from it.
-    const witness = config.witnessUrl !== '' && voters.length === 2 ? 1 : 0
-    const votes = running.length + (self?.isLearner === false ? 1 : 0) + witness
+    // One of two voters may serve alone with its witness, and forcing would take that from it. Only a voter's
+    // flags show whether the pair has one.
+    const isVoter = self?.isLearner === false
+    const witness = (config.witnessUrl !== '' || !isVoter) && voters.length === 2
     // The original answers there, or another member that has been given its address.
     const isTaken = self?.peerUrls.some((url) => lists.get(url)) === true
-    if ((running.length === 0 && !(isTaken && witness > 0)) || 2 * votes <= voters.length) continue
+    const votes = running.length + Number(isVoter) + Number(witness) + Number(isTaken)
+    if ((running.length === 0 && !isTaken) || 2 * votes <= voters.length) continue
     // The cluster may have replaced this member, and list its URL under another ID.
     if (!isTaken && isOriginal(own.id, self === undefined ? members : [self], config)) return running
     // A copy on another machine is forced in order to get a separate cluster. It must not take the original's place,
@@ -52,13 +54,8 @@ export async function runningQuorum(
     const others = members.map((each) => (each.name === config.name ? { ...each, name: '' } : each))
     const removed = { id: own.id, name: config.name, peerUrls: [], isLearner: false }
     const record = newReplacementRecord('lost', own.id, own.clusterId, self ? members : [...others, removed], 0)
-    if (config.witnessUrl === '' && copiedDiskError(configuredCluster(config), record) !== undefined) return []
-    throw new Error(
-      `the cluster has a quorum, and does not list this process's peer URL, so it may be member ${hexId(own.id)} or ` +
-        'a copy of its data. If it is that member, start it without the flag that forces a new cluster. For a separate ' +
-        'cluster, give it an --initial-advertise-peer-urls of its own, an --initial-cluster with only itself, ' +
-        '--initial-cluster-state=new, and no --quorate-witness',
-    )
+    const isCopy = config.witnessUrl === '' && copiedDiskError(configuredCluster(config), record) !== undefined
+    return isCopy ? [] : 'may be a copy'
   }
   return []
 }
