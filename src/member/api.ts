@@ -240,12 +240,12 @@ export interface MemberClusterApi {
    * Replaces a member that lost its data by a new one. Never forwarded, like `promoteHere`. Returns undefined once the
    * new member exists.
    */
-  replaceHere(replacement: MemberReplacement): Promise<Status | undefined>
+  replaceHere(replacement: MemberReplacement, credentials: PeerCredentials): Promise<Status | undefined>
   /**
    * Admits a member that starts without data, or promotes it when it runs. Never forwarded, like `promoteHere`.
    * Refused with `errors.memberNotFound` when its id was removed.
    */
-  joinHere(request: JoinRequest): Promise<MembersOutcome>
+  joinHere(request: JoinRequest, credentials: PeerCredentials): Promise<MembersOutcome>
   /**
    * Rebuilds this member, whose data alone differs from that of all others. Returns undefined if it will stop soon, and
    * be rebuilt at its next start.
@@ -262,6 +262,14 @@ export interface MemberClusterApi {
    * that etcd can return (cluster/held-version.ts), this is the held version, so that no leader raises it.
    */
   readonly reportedVersion: string
+}
+
+/** Credentials of a server that asks to become a member. The leader consults them after its read barrier. */
+export interface PeerCredentials {
+  /** Tells whether the server may use any peer URL without a proof. */
+  isTrusted(): boolean
+  /** Checks the proof of a server that is not trusted, and whose peer URLs are not listed. Undefined admits it. */
+  checkProof(): Promise<Status | undefined>
 }
 
 export interface JoinRequest {

@@ -7,6 +7,7 @@ export type {
   HashKvResponse,
   ResponseWithHeader,
   JoinRequest,
+  PeerCredentials,
   LeaseTimeToLive,
   MemberAddOutcome,
   MemberApi,
@@ -77,6 +78,7 @@ export {
   type LocalClusterRecords,
   type SurvivingLogExtent,
   type RemovalCause,
+  asSuccessor,
   parseRemovalCause,
 } from './cluster/local-cluster-records.js'
 export type { MeasuredDiskSpace, DiskShortage } from './space-guard.js'

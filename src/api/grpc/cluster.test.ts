@@ -1,4 +1,5 @@
 import t from 'tap'
+import { TRUSTED } from '#support/member/cluster.js'
 import type { MemberId } from '../../base/index.js'
 import { parsePeerUrls } from '../../server/config/index.js'
 import { ANONYMOUS, type Service } from '../../env/index.js'
@@ -99,7 +100,7 @@ t.test('MoveLeader responds empty or with an error; a disconnect ends the wait',
 })
 
 t.test('answers the queries of other members', async (t) => {
-  const { member, ask } = setUp((member) => peerQueryService(member, { exchange: (news) => news }))
+  const { member, ask } = setUp((member) => peerQueryService(member, { exchange: (news) => news }, () => TRUSTED))
   const { QueryCode, HashKVRequest, LeaseRenewRequest, LeaseTimeToLiveRequest, PromoteMemberRequest, VersionRequest } =
     quoratepeer
   const ok = { code: QueryCode.OK, grpcCode: 0, error: '' }

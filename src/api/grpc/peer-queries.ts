@@ -1,8 +1,8 @@
-// quoratepeer.Query: queries from other members of the cluster. Never served to clients, since it has no access checks.
+// quoratepeer.Query: queries from other members of the cluster. Never served to clients, since it checks no permissions.
 
 import { bytesOfKey } from '../../base/index.js'
-import { type Service, type Status, type UnaryCall, unaryMethod } from '../../env/index.js'
-import { type MemberApi, type MembersOutcome, queryStatus } from '../../member/index.js'
+import { type ServerCall, type Service, type Status, type UnaryCall, unaryMethod } from '../../env/index.js'
+import { type MemberApi, type MembersOutcome, type PeerCredentials, queryStatus } from '../../member/index.js'
 import { errors, messageOf, quoratepeer } from '../../proto/index.js'
 import type { BackupListener } from './backup-listener.js'
 import { respondWhenDone } from './responses.js'
@@ -11,8 +11,17 @@ const { LeaseRenewResponse, LeaseTimeToLiveResponse, QueryService, RebuildRespon
   quoratepeer
 const { methods } = QueryService
 
+type CredentialsOf = (
+  call: ServerCall,
+  request: quoratepeer.JoinMemberRequest | quoratepeer.ReplaceMemberRequest,
+) => PeerCredentials
+
 /** Creates the service. A follower refuses queries that are meant for the leader, so none is forwarded twice. */
-export function peerQueryService(member: MemberApi, backups: Pick<BackupListener, 'exchange'>): Service {
+export function peerQueryService(
+  member: MemberApi,
+  backups: Pick<BackupListener, 'exchange'>,
+  credentialsOf: CredentialsOf,
+): Service {
   return {
     name: QueryService.name,
     methods: [
@@ -57,11 +66,18 @@ export function peerQueryService(member: MemberApi, backups: Pick<BackupListener
           respondWithMembers(call, member.cluster.promoteHere(id), new quoratepeer.PromoteMemberResponse()),
       }),
       unaryMethod({ ...methods.hashKv, handle: (request, call) => hashKv(member, request, call) }),
-      unaryMethod({ ...methods.replaceMember, handle: (request, call) => replaceMember(member, request, call) }),
+      unaryMethod({
+        ...methods.replaceMember,
+        handle: (request, call) => replaceMember(member, request, call, credentialsOf(call, request)),
+      }),
       unaryMethod({
         ...methods.joinMember,
         handle: (request, call) =>
-          respondWithMembers(call, member.cluster.joinHere(request), new quoratepeer.JoinMemberResponse()),
+          respondWithMembers(
+            call,
+            member.cluster.joinHere(request, credentialsOf(call, request)),
+            new quoratepeer.JoinMemberResponse(),
+          ),
       }),
       unaryMethod({
         ...methods.rebuild,
@@ -123,8 +139,9 @@ function replaceMember(
   member: MemberApi,
   { oldId, newId, peerUrls }: quoratepeer.ReplaceMemberRequest,
   call: UnaryCall<quoratepeer.ReplaceMemberResponse>,
+  credentials: PeerCredentials,
 ): void {
-  respondWhenDone(call, member.cluster.replaceHere({ oldId, newId, peerUrls }), (refusal) =>
+  respondWhenDone(call, member.cluster.replaceHere({ oldId, newId, peerUrls }, credentials), (refusal) =>
     call.respond(messageOf(ReplaceMemberResponse, { status: queryStatus(refusal, errors.memberNotFound) })),
   )
 }

@@ -1,17 +1,22 @@
 // Automatic membership changes: a member lost its data, joins by itself, or was away for too long. The
 // leader makes one at a time, after it has proved that it leads.
+//
+// A server needs credentials only for a peer URL that no member has. Names and old IDs decide nothing, since anybody
+// can claim them. A replacement is two changes, and between them the URLs are not listed. So its removal names the
+// successor, and any later leader lets that ID have those URLs.
 
 import type { Membership } from '../../core/apply/index.js'
 import type { MemberId } from '../../base/index.js'
 import { type Clock, Code, type Logger, type Status, type Requester } from '../../env/index.js'
 import { type MemberRecord, encodeMemberJson, errors, raftpb } from '../../proto/index.js'
+import type { PeerCredentials } from '../api.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import type { ReadBarrier } from '../inflight/read-barrier.js'
 import { confChange } from '../requests.js'
 import type { ConfigProposals } from './config-proposals.js'
 import type { LinkActivity } from '../consensus/connectivity.js'
-import { AUTOMATIC_REMOVAL } from './local-cluster-records.js'
+import { type LocalClusterRecords, automaticRemoval } from './local-cluster-records.js'
 import type { EtcdMembers } from './etcd-members.js'
 import type { ReconfigCheckInput } from './reconfig-checks.js'
 
@@ -33,7 +38,10 @@ export interface AutoMemberChangesParts {
   readonly barrier: Pick<ReadBarrier, 'passed'>
   readonly config: Pick<ConfigProposals, 'submit'>
   readonly etcdMembers: Pick<EtcdMembers, 'any'>
+  readonly clusterFacts: Pick<LocalClusterRecords, 'urlsLeftTo'>
 }
+
+type NewMember = Pick<MemberRecord, 'id' | 'peerUrls'>
 
 export class AutoMemberChanges {
   readonly #host: AutoMemberChangesParts
@@ -61,8 +69,19 @@ export class AutoMemberChanges {
     }
   }
 
+  /** Returns undefined if a server with these credentials may become the member `next`. */
+  async checkCredentials(next: NewMember, credentials: PeerCredentials): Promise<Status | undefined> {
+    return credentials.isTrusted() || this.#isListed(next) ? undefined : credentials.checkProof()
+  }
+
   remove(id: MemberId): Promise<Status | undefined> {
-    return this.#submit(ConfChangeRemoveNode, id, AUTOMATIC_REMOVAL)
+    return this.#submit(ConfChangeRemoveNode, id, automaticRemoval())
+  }
+
+  /** Removes a member whose place `next` is about to take. */
+  removeFor(next: NewMember, id: MemberId, credentials: PeerCredentials): Promise<Status | undefined> {
+    const needsUrls = !credentials.isTrusted() && this.#isListed(next)
+    return this.#submit(ConfChangeRemoveNode, id, automaticRemoval(needsUrls ? next : undefined))
   }
 
   addLearner(member: MemberRecord): Promise<Status | undefined> {
@@ -72,6 +91,13 @@ export class AutoMemberChanges {
   facts(): ReconfigCheckInput {
     const { self, membership, links, clock, logger, driver } = this.#host
     return { self, membership, links, logger, nowMs: clock.monotonicMs(), isAlone: driver.node.isAlone }
+  }
+
+  /** Every URL must be listed: the leader would send its data to any one of them. */
+  #isListed({ id, peerUrls }: NewMember): boolean {
+    const { membership, clusterFacts } = this.#host
+    const listed = [...membership.members().flatMap((member) => member.peerUrls), ...clusterFacts.urlsLeftTo(id)]
+    return peerUrls.length > 0 && peerUrls.every((url) => listed.includes(url))
   }
 
   async #submit(type: raftpb.ConfChangeType, id: MemberId, context: string): Promise<Status | undefined> {

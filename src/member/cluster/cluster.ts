@@ -17,7 +17,14 @@ import {
 } from '../../env/index.js'
 import type { Store } from '../../core/mvcc/index.js'
 import { errors, raftpb } from '../../proto/index.js'
-import type { MemberClusterApi, JoinRequest, MemberAddOutcome, MembersOutcome, MemberReplacement } from '../api.js'
+import type {
+  MemberClusterApi,
+  JoinRequest,
+  MemberAddOutcome,
+  MembersOutcome,
+  MemberReplacement,
+  PeerCredentials,
+} from '../api.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import type { AppliedWaits } from '../inflight/applied-waits.js'
@@ -152,6 +159,7 @@ export class Cluster implements MemberClusterApi {
       barrier,
       config,
       etcdMembers,
+      clusterFacts,
     })
     this.#replacements = new MemberReplacements({
       self,
@@ -312,12 +320,12 @@ export class Cluster implements MemberClusterApi {
     return this.#changes.promoteHere(id)
   }
 
-  replaceHere(replacement: MemberReplacement): Promise<Status | undefined> {
-    return this.#replacements.replaceHere(replacement)
+  replaceHere(replacement: MemberReplacement, credentials: PeerCredentials): Promise<Status | undefined> {
+    return this.#replacements.replaceHere(replacement, credentials)
   }
 
-  joinHere(request: JoinRequest): Promise<MembersOutcome> {
-    return this.#joins.joinHere(request)
+  joinHere(request: JoinRequest, credentials: PeerCredentials): Promise<MembersOutcome> {
+    return this.#joins.joinHere(request, credentials)
   }
 
   /**

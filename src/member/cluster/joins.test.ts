@@ -5,7 +5,7 @@ import { type MemberRecord, errors } from '../../proto/index.js'
 import type { JoinRequest } from '../api.js'
 import { JoinRequestHandler, joinWaitCode } from './joins.js'
 import { queryStatus, readQueryStatus } from './query-status.js'
-import { OneLeader, record, urlOf } from '#support/member/cluster.js'
+import { OneLeader, STRANGER, TRUSTED, record, urlOf } from '#support/member/cluster.js'
 
 /** Asks as the member `id` with the name and URL of member `slot`. */
 const requestOf = (id: bigint, slot: bigint, more: Partial<JoinRequest> = {}): JoinRequest => ({
@@ -43,8 +43,8 @@ const setup = (
       },
     },
   })
-  const ask = async (request: JoinRequest): Promise<string> => {
-    const outcome = await joins.joinHere(request)
+  const ask = async (request: JoinRequest, credentials = TRUSTED): Promise<string> => {
+    const outcome = await joins.joinHere(request, credentials)
     if (outcome.kind === 'ok') return 'ok'
     // The joiner reads the status from the wire.
     const code = joinWaitCode(readQueryStatus(queryStatus(outcome.status), errors.memberNotFound) as Status)
@@ -180,4 +180,18 @@ t.test('a member with another token neither joins nor replaces a member', async 
   for (const token of ['staging', '']) t.equal(await ask(requestOf(7n, 3n, { token })), 'another token')
   t.equal(await ask(requestOf(3n, 3n, { isRunning: true, token: '' })), 'ok', 'the old member is still there')
   t.equal(await ask(requestOf(7n, 3n)), 'ok')
+})
+
+t.test('without credentials, every peer URL must be listed, or left to this id by a removal', async (t) => {
+  const { ask, ids, leader } = setup(THREE, { silent: [3n], submits: 1 })
+  const denied = errors.permissionDenied.message
+  for (const peerUrls of [[urlOf(9n)], [urlOf(3n), urlOf(9n)]])
+    t.equal(await ask(requestOf(30n, 3n, { peerUrls }), STRANGER), denied)
+  t.equal(leader.state.changes, 0)
+  t.equal(await ask(requestOf(30n, 3n), STRANGER), errors.leaderChanged.message)
+  leader.state.submits = Infinity
+  t.equal(await ask(requestOf(31n, 3n), STRANGER), denied)
+  t.equal(await ask(requestOf(30n, 9n), STRANGER), denied)
+  t.equal(await ask(requestOf(30n, 3n), STRANGER), 'ok')
+  t.same(ids(), [1, 2, 30])
 })

@@ -17,7 +17,7 @@ import { type Membership, sharesUrl } from '../../core/apply/index.js'
 import { type MemberId, NO_MEMBER, hexId } from '../../base/index.js'
 import { type Clock, Code, type EventHistory, type Status, type WaitCode } from '../../env/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'
-import type { JoinRequest, MembersOutcome } from '../api.js'
+import type { JoinRequest, MembersOutcome, PeerCredentials } from '../api.js'
 import type { AbsentMemberTracker } from './absences.js'
 import type { LocalClusterRecords } from './local-cluster-records.js'
 import type { LeaderPlacement } from '../placement/placement.js'
@@ -56,10 +56,12 @@ export class JoinRequestHandler {
   }
 
   /** See `MemberClusterApi.joinHere`. */
-  async joinHere(request: JoinRequest): Promise<MembersOutcome> {
+  async joinHere(request: JoinRequest, credentials: PeerCredentials): Promise<MembersOutcome> {
     const { autoChanges, membership } = this.#host
     const refusal = await autoChanges.run(async () =>
-      request.isRunning ? this.#promote(request.id) : ((await this.#checkToken(request)) ?? this.#admit(request)),
+      request.isRunning
+        ? this.#promote(request.id)
+        : ((await this.#checkToken(request)) ?? this.#admit(request, credentials)),
     )
     if (refusal !== undefined) return refusedWith(refusal)
     return { kind: 'ok', members: membership.members().map(memberMessage) }
@@ -72,12 +74,15 @@ export class JoinRequestHandler {
     return why === undefined ? undefined : failedPrecondition(why)
   }
 
-  async #admit({ id, name, peerUrls, replicaLearnersMax }: JoinRequest): Promise<Status | undefined> {
+  async #admit(request: JoinRequest, credentials: PeerCredentials): Promise<Status | undefined> {
+    const { id, name, peerUrls, replicaLearnersMax } = request
     const { membership, autoChanges, eventHistory, clock } = this.#host
     if (membership.get(id) !== undefined) return undefined
     if (membership.isRemoved(id)) return errors.memberNotFound
     const isComplete = id !== NO_MEMBER && peerUrls.length > 0 && peerUrls.every((url) => URL.canParse(url))
     if (!isComplete) return errors.memberBadUrls
+    const denied = await autoChanges.checkCredentials(request, credentials)
+    if (denied !== undefined) return denied
     const sameUrl = membership.members().filter((member) => sharesUrl(member.peerUrls, peerUrls))
     const sameName = membership
       .members()
@@ -90,7 +95,7 @@ export class JoinRequestHandler {
       if (stays !== undefined) return failedPrecondition(stays)
       const noQuorum = whyNotReplace(old.id, autoChanges.facts())
       if (noQuorum !== undefined) return (noQuorum.isTooFew ? failedPrecondition : needsAbsent)(noQuorum.why)
-      const removed = await autoChanges.remove(old.id)
+      const removed = await autoChanges.removeFor(request, old.id, credentials)
       if (removed !== undefined) return removed
       eventHistory.did('removed a member whose place a new one takes', {
         'removed-member-id': hexId(old.id),

@@ -1,8 +1,8 @@
 // The cluster's token, and the reasons why members were removed. The replicated state must equal etcd's and cannot hold
 // them, so the server stores them separately and provides them through `LocalClusterRecords`.
 
-import type { MemberId } from '../../base/index.js'
-import type { raftpb } from '../../proto/index.js'
+import { type MemberId, areTexts, hexId, isHexId, parseFields } from '../../base/index.js'
+import type { MemberRecord, raftpb } from '../../proto/index.js'
 import { type LogEnd, asLogEnd } from '../state/log-end.js'
 
 /**
@@ -18,6 +18,16 @@ export interface RemovalCause {
   /** False for a removal that an operator asked for. */
   readonly isAutomatic: boolean
   readonly kept: SurvivingLogExtent
+  /** The member that may take the removed one's peer URLs without credentials. */
+  readonly successor?: Successor | undefined
+}
+
+/** ID of a member in hex, and its peer URLs. */
+export type Successor = readonly [id: string, peerUrls: readonly string[]]
+
+export function asSuccessor(value: unknown): Successor | undefined {
+  const [id, peerUrls] = Array.isArray(value) ? (value as unknown[]) : []
+  return isHexId(id) && areTexts(peerUrls) ? [id, peerUrls] : undefined
 }
 
 export interface LocalClusterRecords {
@@ -28,19 +38,25 @@ export interface LocalClusterRecords {
   whyNotToken(token: string, others: readonly (readonly string[])[]): Promise<string | undefined>
   /** Called when the removal of a member is applied, also in a replay. */
   noteRemoval(id: MemberId, cause: RemovalCause): void
+  /** Returns the peer URLs that a removal has left to the successor `id`. */
+  urlsLeftTo(id: MemberId): readonly string[]
 }
 
 /**
- * Value of `ConfChange.context` that marks a removal as automatic. A removal by --force-new-cluster has a `LogEnd`
+ * Returns the `ConfChange.context` that marks a removal as automatic. A removal by --force-new-cluster has a `LogEnd`
  * there instead. The field is free for this use: a removal's context has no effect on the replicated state, in etcd or
  * in quorate.
  */
-export const AUTOMATIC_REMOVAL = '{"automatic":true}'
+export const automaticRemoval = (next?: Pick<MemberRecord, 'id' | 'peerUrls'>): string =>
+  JSON.stringify({ automatic: true, successor: next && [hexId(next.id), next.peerUrls] })
 
 export function parseRemovalCause({ id, context }: raftpb.ConfChange): RemovalCause {
   const text = Buffer.from(context).toString()
   // A change with a request ID was proposed, so a quorum has committed it. A forced removal has no ID.
-  if (id !== 0n) return { isAutomatic: text === AUTOMATIC_REMOVAL, kept: 'all' }
+  if (id !== 0n) {
+    const { automatic, successor } = parseFields(text)
+    return { isAutomatic: automatic === true, kept: 'all', successor: asSuccessor(successor) }
+  }
   try {
     return { isAutomatic: false, kept: asLogEnd(JSON.parse(text)) ?? 'unknown' }
   } catch {

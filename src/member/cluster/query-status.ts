@@ -10,12 +10,16 @@ const BY_TEXT: ReadonlyMap<string, Status> = new Map(
 )
 
 /** Encodes a status; undefined means success. `notFound` is the error that this query reports as `NOT_FOUND`. */
-export function queryStatus(status: Status | undefined, notFound?: Status): quoratepeer.QueryStatus {
+export function queryStatus(
+  status: (Status & { readonly rootSalt?: string }) | undefined,
+  notFound?: Status,
+): quoratepeer.QueryStatus {
   const message = new QueryStatus()
   message.code = codeOf(status, notFound)
   if (status !== undefined) {
     message.grpcCode = status.code
     message.error = status.message
+    message.rootSalt = status.rootSalt ?? ''
   }
   return message
 }

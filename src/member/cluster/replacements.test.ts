@@ -3,7 +3,7 @@ import { matches } from '#support/match.js'
 import type { MemberId } from '../../base/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'
 import { MemberReplacements } from './replacements.js'
-import { OneLeader, record, urlOf } from '#support/member/cluster.js'
+import { OneLeader, STRANGER, TRUSTED, record, urlOf } from '#support/member/cluster.js'
 
 const NEW = 30n as MemberId
 const OLD = 3n as MemberId
@@ -25,7 +25,7 @@ const THREE = [1n, 2n, 3n].map((id) => record(id))
 t.test('a disconnected member is replaced by a learner with its peer URLs, once', async (t) => {
   const { membership, replacements, state } = setup(THREE)
   for (let attempt = 0; attempt < 2; attempt++) {
-    t.equal(await replacements.replaceHere(REPLACEMENT), undefined)
+    t.equal(await replacements.replaceHere(REPLACEMENT, STRANGER), undefined)
     t.same(membership.members(), [record(1n), record(2n), { ...record(OLD, true), id: NEW, name: '' }])
   }
   t.equal(state.changes, 2)
@@ -35,7 +35,7 @@ t.test('with etcd members nobody is replaced or rebuilt', async (t) => {
   const { replacements, state } = setup(THREE, [])
   t.equal(await replacements.rebuild(1n as MemberId), true)
   state.etcd = true
-  matches(t, await replacements.replaceHere(REPLACEMENT), { message: /etcd members/ })
+  matches(t, await replacements.replaceHere(REPLACEMENT, STRANGER), { message: /etcd members/ })
   t.equal(await replacements.rebuild(1n as MemberId), false)
   t.equal(await replacements.rebuildHere(), errors.corrupt)
   t.equal(state.changes, 0)
@@ -43,10 +43,10 @@ t.test('with etcd members nobody is replaced or rebuilt', async (t) => {
 
 t.test('the next leader completes a replacement whose leader failed between the two changes', async (t) => {
   const { membership, replacements, state } = setup(THREE, [OLD], 1)
-  t.equal(await replacements.replaceHere(REPLACEMENT), errors.leaderChanged)
+  t.equal(await replacements.replaceHere(REPLACEMENT, STRANGER), errors.leaderChanged)
   t.equal(membership.size, 2)
   state.submits = Infinity
-  t.equal(await replacements.replaceHere(REPLACEMENT), undefined)
+  t.equal(await replacements.replaceHere(REPLACEMENT, STRANGER), undefined)
   t.equal(membership.get(NEW)?.isLearner, true)
 })
 
@@ -64,24 +64,37 @@ t.test('refusals come before any change', async (t) => {
   ]
   for (const [name, { membership, replacements, state }, refusal] of cases) {
     const before = membership.members()
-    t.equal(await replacements.replaceHere(REPLACEMENT), refusal, name)
+    t.equal(await replacements.replaceHere(REPLACEMENT, STRANGER), refusal, name)
     t.same(membership.members(), before, name)
     t.equal(state.changes, 0, name)
   }
   const follower = setup(THREE)
   follower.state.leads = false
-  t.equal(await follower.replacements.replaceHere(REPLACEMENT), errors.notLeader)
+  t.equal(await follower.replacements.replaceHere(REPLACEMENT, STRANGER), errors.notLeader)
   const removed = setup(THREE)
   removed.membership.remove(NEW)
-  t.equal(await removed.replacements.replaceHere(REPLACEMENT), errors.memberNotFound, 'an operator removed the new one')
+  t.equal(
+    await removed.replacements.replaceHere(REPLACEMENT, STRANGER),
+    errors.memberNotFound,
+    'an operator removed the new one',
+  )
   t.equal(removed.state.changes, 0)
 })
 
 t.test('a corrupt learner can be replaced too', async (t) => {
   const { membership, replacements } = setup([record(1n), record(2n), record(OLD, true)])
-  t.equal(await replacements.replaceHere(REPLACEMENT), undefined)
+  t.equal(await replacements.replaceHere(REPLACEMENT, STRANGER), undefined)
   t.same(
     membership.members().map(({ id }) => id),
     [1n, 2n, NEW],
   )
+})
+
+t.test('an old id that is not listed needs credentials', async (t) => {
+  const { replacements, state } = setup(THREE, [])
+  const unknown = { oldId: 9n as MemberId, newId: NEW, peerUrls: [urlOf(9n)] }
+  for (const peerUrls of [unknown.peerUrls, []])
+    t.equal(await replacements.replaceHere({ ...unknown, peerUrls }, STRANGER), errors.permissionDenied)
+  t.equal(state.changes, 0)
+  t.equal(await replacements.replaceHere(unknown, TRUSTED), undefined)
 })

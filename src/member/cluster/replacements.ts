@@ -4,8 +4,7 @@
 // Invariant: the new id is derived from the old one, and a removed id is never used again. A repeated request, here or
 // on the next leader, therefore finds the new member or adds the same one, never a second (replacements.test.ts).
 //
-// The requester authenticates like any member, by its peer certificate if the port has TLS. The others need a quorum
-// over links that are at least 5 s old, and the limit of learners must allow another, whatever
+// The others need a quorum over links that are at least 5 s old, and the limit of learners must allow another, whatever
 // `--strict-reconfig-check` says.
 //
 // Rejected: keeping the old id without a vote until the member has caught up. An earlier vote, in a term that no other
@@ -15,7 +14,7 @@ import type { Membership } from '../../core/apply/index.js'
 import { type MemberId, hexId } from '../../base/index.js'
 import type { Logger, Status } from '../../env/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'
-import type { MemberReplacement } from '../api.js'
+import type { MemberReplacement, PeerCredentials } from '../api.js'
 import { type LinkActivity, countConnectedSince, quorumOf } from '../consensus/connectivity.js'
 import type { EtcdMembers } from './etcd-members.js'
 import type { AutoMemberChanges } from './auto-member-changes.js'
@@ -48,8 +47,8 @@ export class MemberReplacements {
    * Replaces a member; undefined once the new one exists. Refused with `errors.notLeader` on a member that does not
    * lead.
    */
-  replaceHere(replacement: MemberReplacement): Promise<Status | undefined> {
-    return this.#host.autoChanges.run(() => this.#replace(replacement))
+  replaceHere(replacement: MemberReplacement, credentials: PeerCredentials): Promise<Status | undefined> {
+    return this.#host.autoChanges.run(() => this.#replace(replacement, credentials))
   }
 
   /** Reports whether the member could be replaced if it were unreachable and all connections were old enough. */
@@ -76,7 +75,10 @@ export class MemberReplacements {
     return !this.#host.etcdMembers.any && (await this.#host.onDiffers()) ? undefined : errors.corrupt
   }
 
-  async #replace({ oldId, newId, peerUrls }: MemberReplacement): Promise<Status | undefined> {
+  async #replace(
+    { oldId, newId, peerUrls }: MemberReplacement,
+    credentials: PeerCredentials,
+  ): Promise<Status | undefined> {
     const { self, membership, logger, autoChanges } = this.#host
     if (membership.get(newId) !== undefined) return undefined
     // The old member is gone if an earlier request already removed it.
@@ -88,7 +90,10 @@ export class MemberReplacements {
       name: '',
       clientUrls: [],
     }
-    const refusal = membership.checkAdd(member, oldId) ?? mayReplace(oldId, autoChanges.facts())
+    const refusal =
+      membership.checkAdd(member, oldId) ??
+      (await autoChanges.checkCredentials(member, credentials)) ??
+      mayReplace(oldId, autoChanges.facts())
     if (refusal !== undefined) return refusal
     logger.warn('replacing a member that lost its data', {
       'local-member-id': hexId(self),
@@ -97,7 +102,7 @@ export class MemberReplacements {
       'added-member-peer-urls': member.peerUrls,
       event: 'data-at-risk',
     })
-    const removed = old === undefined ? undefined : await autoChanges.remove(oldId)
+    const removed = old === undefined ? undefined : await autoChanges.removeFor(member, oldId, credentials)
     return removed ?? autoChanges.addLearner(member)
   }
 }

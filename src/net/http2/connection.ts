@@ -7,7 +7,7 @@ import type { Clock, Steps } from '../../env/index.js'
 import type { PreparedField } from '../hpack/index.js'
 import { remoteAddressText } from '../remote.js'
 import { HTTP2_PREFACE } from '../sniff.js'
-import { verifiedCommonName } from '../tls/tls-settings.js'
+import { commonNameOf } from '../tls/tls-settings.js'
 import { StreamEnd } from './closed-streams.js'
 import { ControlFrames } from './control-frames.js'
 import { HTTP2_LIMITS } from './limits.js'
@@ -132,7 +132,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
   }
 
   get commonName(): string | undefined {
-    this.#commonName ??= { value: verifiedCommonName(this.#socket) }
+    this.#commonName ??= { value: commonNameOf(this.#socket) }
     return this.#commonName.value
   }
 

@@ -19,6 +19,7 @@ import { type HttpOptions, type HttpResponse, plainAgent, requestMember, secureA
 import { ONLY_HTTP1 } from '../http2/index.js'
 import { socketLookup } from '../name-lookup.js'
 import { peerRequestOptions } from '../tls/peer-tls.js'
+import { commonNameOf } from '../tls/tls-settings.js'
 import { type DialCause, TunnelFailed, requestFailure } from './dial-failure.js'
 import { PEER_LIMITS } from './limits.js'
 import type { PeerNetworkOptions, TunnelServer } from './options.js'
@@ -223,11 +224,11 @@ export class AcceptedTunnels {
     if (request.method === 'POST') this.#receive(id, request, response)
     else if (request.method !== 'GET' || id !== NEW) refuse(response, 400)
     else if (this.#open.size >= PEER_LIMITS.httpTunnels) refuse(response, 503)
-    else this.#accept(response)
+    else this.#accept(request, response)
     return true
   }
 
-  #accept(response: ServerResponse): void {
+  #accept(request: IncomingMessage, response: ServerResponse): void {
     const [id, tunnel] = [randomUUID(), new Tunnel()]
     const accepted: AcceptedTunnel = { tunnel, sequence: 0, wasUsed: false }
     this.#open.set(id, accepted)
@@ -253,7 +254,8 @@ export class AcceptedTunnels {
       },
       close: () => void (tunnel.writableEnded ? response.end() : response.destroy()),
     })
-    this.#server.accept(tunnel.socket)
+    // Calls in the tunnel have the certificate of the connection that opened it.
+    this.#server.accept(Object.assign(tunnel.socket, { commonName: commonNameOf(request.socket) }))
   }
 
   /** Handles a POST. Its body enters the tunnel only when it is complete, so that a broken POST can be repeated. */

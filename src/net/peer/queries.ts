@@ -10,12 +10,12 @@ import {
   parseOrigin,
 } from '../../base/index.js'
 import {
-  type CallMetadata,
   Code,
   type Method,
   type PeerEndpoint,
   PeerUnavailable,
   type QueryMethod,
+  type ServerCall,
   type Service,
   type Status,
   noMetrics,
@@ -46,6 +46,8 @@ export interface QueryGuard {
   readonly origin?: Origin
   readonly history?: Pick<HistoryJudge, 'acceptsQuery'>
   isRemoved(id: MemberId): boolean
+  /** Returns why `from` may not make this request, once all other checks have passed. */
+  readonly checkSender?: (from: MemberId, call: ServerCall, request: unknown) => Status | undefined
 }
 
 const WRONG_CLUSTER: Status = { code: Code.failedPrecondition, message: 'cluster ID mismatch' }
@@ -75,14 +77,15 @@ function guarded(method: Method, guard: QueryGuard): Method {
   return {
     ...method,
     handle: (request, call, caller) => {
-      const refusal = refusalOf(call.metadata, guard)
+      const refusal = refusalOf(call, request, guard)
       if (refusal === undefined) method.handle(request, call, caller)
       else call.fail(refusal)
     },
   }
 }
 
-function refusalOf(metadata: CallMetadata, guard: QueryGuard): Status | undefined {
+function refusalOf(call: ServerCall, request: unknown, guard: QueryGuard): Status | undefined {
+  const { metadata } = call
   const from = idOf(metadata.get(FROM))
   if (idOf(metadata.get(CLUSTER)) !== guard.clusterId || from === undefined) return WRONG_CLUSTER
   if (originsDiffer(guard.origin, parseOrigin(metadata.get(ORIGIN)))) return WRONG_ORIGIN
@@ -90,7 +93,7 @@ function refusalOf(metadata: CallMetadata, guard: QueryGuard): Status | undefine
   if (guard.isRemoved(from as MemberId)) return REMOVED
   // A query without a release passes, because 0.11.0 sends none.
   if (isOlderRelease(metadata.get(RELEASE) ?? '')) return OLDER_RELEASE
-  return idOf(metadata.get(TO)) === guard.memberId ? undefined : WRONG_MEMBER
+  return idOf(metadata.get(TO)) === guard.memberId ? guard.checkSender?.(from as MemberId, call, request) : WRONG_MEMBER
 }
 
 const idOf = (text: string | undefined): bigint | undefined =>

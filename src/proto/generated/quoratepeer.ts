@@ -61,6 +61,8 @@ export class QueryStatus {
   code: number = 0
   grpcCode: number = 0
   error: string = ''
+  /** Cost and salt of root's bcrypt hash, if the request has a `RootProof` for another salt. */
+  rootSalt: string = ''
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -80,6 +82,10 @@ export function readQueryStatus(r: Reader, end: number, m: QueryStatus): void {
         m.error = r.string(end, 'quoratepeer.QueryStatus.error')
         break
       }
+      case 34: {
+        m.rootSalt = r.string(end, 'quoratepeer.QueryStatus.root_salt')
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -88,6 +94,10 @@ export function readQueryStatus(r: Reader, end: number, m: QueryStatus): void {
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeQueryStatus(w: Writer, m: QueryStatus): void {
+  if (m.rootSalt !== '') {
+    w.string(m.rootSalt)
+    w.varint32(34)
+  }
   if (m.error !== '') {
     w.string(m.error)
     w.varint32(26)
@@ -111,6 +121,56 @@ export const QueryStatusCodec: WireCodec<QueryStatus> = {
   encode(message) {
     scratch.clear()
     writeQueryStatus(scratch, message)
+    return scratch.take()
+  },
+}
+
+/** Shows that a new member knows root's password (src/server/auth/root-proof.ts). An empty one asks for the salt. */
+export class RootProof {
+  salt: string = ''
+  mac: Uint8Array = EMPTY_BYTES
+}
+
+/** Merges the fields up to `end` into `m`. */
+export function readRootProof(r: Reader, end: number, m: RootProof): void {
+  while (r.pos < end) {
+    const tag = r.tag(end)
+    switch (tag) {
+      case 10: {
+        m.salt = r.string(end, 'quoratepeer.RootProof.salt')
+        break
+      }
+      case 18: {
+        m.mac = r.view(end)
+        break
+      }
+      default:
+        r.skip(tag, end)
+    }
+  }
+}
+
+/** Writes the fields from the last to the first: the writer runs backwards. */
+export function writeRootProof(w: Writer, m: RootProof): void {
+  if (m.mac.length > 0) {
+    w.bytes(m.mac)
+    w.varint32(18)
+  }
+  if (m.salt !== '') {
+    w.string(m.salt)
+    w.varint32(10)
+  }
+}
+
+export const RootProofCodec: WireCodec<RootProof> = {
+  decode(bytes, start = 0, end = bytes.length) {
+    const message = new RootProof()
+    readRootProof(new Reader(bytes, start, end, DEPTH_MAX), end, message)
+    return message
+  },
+  encode(message) {
+    scratch.clear()
+    writeRootProof(scratch, message)
     return scratch.take()
   },
 }
@@ -835,6 +895,7 @@ export class ReplaceMemberRequest {
   newId: MemberId = NO_MEMBER
   /** Peer URLs of the old and the new member. */
   peerUrls: string[] = []
+  proof: RootProof | undefined = undefined
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -854,6 +915,12 @@ export function readReplaceMemberRequest(r: Reader, end: number, m: ReplaceMembe
         m.peerUrls.push(r.string(end, 'quoratepeer.ReplaceMemberRequest.peer_urls'))
         break
       }
+      case 34: {
+        const stop = r.enter(end)
+        readRootProof(r, stop, (m.proof ??= new RootProof()))
+        r.leave()
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -862,6 +929,12 @@ export function readReplaceMemberRequest(r: Reader, end: number, m: ReplaceMembe
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeReplaceMemberRequest(w: Writer, m: ReplaceMemberRequest): void {
+  if (m.proof !== undefined) {
+    const size = w.size()
+    writeRootProof(w, m.proof)
+    w.length(size)
+    w.varint32(34)
+  }
   for (let i = m.peerUrls.length - 1; i >= 0; i--) {
     w.string(m.peerUrls[i]!)
     w.varint32(26)
@@ -946,6 +1019,7 @@ export class JoinMemberRequest {
   token: string = ''
   /** True beside `token`, and read only by 0.11.0, which else skips the check. */
   hasToken: boolean = false
+  proof: RootProof | undefined = undefined
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -981,6 +1055,12 @@ export function readJoinMemberRequest(r: Reader, end: number, m: JoinMemberReque
         m.hasToken = r.bool(end)
         break
       }
+      case 66: {
+        const stop = r.enter(end)
+        readRootProof(r, stop, (m.proof ??= new RootProof()))
+        r.leave()
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -989,6 +1069,12 @@ export function readJoinMemberRequest(r: Reader, end: number, m: JoinMemberReque
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeJoinMemberRequest(w: Writer, m: JoinMemberRequest): void {
+  if (m.proof !== undefined) {
+    const size = w.size()
+    writeRootProof(w, m.proof)
+    w.length(size)
+    w.varint32(66)
+  }
   if (m.hasToken) {
     w.bool(m.hasToken)
     w.varint32(56)

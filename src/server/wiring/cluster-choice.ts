@@ -20,6 +20,7 @@ import { untilAborted } from '../../base/index.js'
 import { type HttpHandler, notFound, route } from '../../api/http/index.js'
 import { DataInconsistent, type Member } from '../../member/index.js'
 import { type PeerOrigin, queryPeer } from '../../net/index.js'
+import { withRootProof } from '../auth/root-proof.js'
 import { type PeerHttpGet, rejectOtherOrigins } from '../bootstrap/existing-cluster.js'
 import { ClusterFormation } from '../bootstrap/formation/formation.js'
 import { InitialRestore } from '../bootstrap/formation/initial-restore.js'
@@ -66,11 +67,11 @@ export class ClusterChoice {
     this.#rebuild = new SelfReplacement(config, env, {
       httpGet: this.#sameHistoryGet,
       eventHistory,
-      ask: (as, to, method, request, timeoutMs) => {
+      ask: withRootProof(config, env, (as, to, method, request, timeoutMs) => {
         const { origin, history } = own()
         const options = { ...networkOptions(config, env, as, dial), origin, historyClaim: () => history }
         return queryPeer(options, to, method, request, timeoutMs)
-      },
+      }),
     })
   }
 

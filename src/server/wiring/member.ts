@@ -26,6 +26,7 @@ import { BackupReports } from '../backup-reports.js'
 import { fetchMemberList } from '../bootstrap/existing-cluster.js'
 import { HistoryCheck } from '../bootstrap/history-check.js'
 import { DiskLost, LostDiskCheck } from '../bootstrap/lost-disk.js'
+import { PeerAdmission } from '../auth/peer-admission.js'
 import { MEMBER_LIST_TIMEOUT_MS, otherPeerUrls } from '../bootstrap/replace/replace.js'
 import { type OpenData, snapshotLoader } from '../bootstrap/open-data.js'
 import { otherOriginRefusal, recordOtherOrigin } from '../bootstrap/stay-down.js'
@@ -254,11 +255,21 @@ export class MemberWiring {
         history: () => this.#opened.history.name,
       }),
     )
-    const queries = peerQueryService(member, resources.use(this.backups))
+    const admission = new PeerAdmission({
+      ...env,
+      state: member.state,
+      clusterId: member.clusterId,
+      hasher: this.hasher,
+      mayEnableAuth: () => config.flags['quorate-root-password-file'] !== '' && !this.#owner.isServing,
+    })
+    const queries = peerQueryService(member, resources.use(this.backups), admission.credentialsOf)
     env.peers?.answer(member.id, queries)
     const servers = createPeerServers(
       env,
-      [...network.services, guardedPeerQueries(member, queries, dataDir.origin, this.#opened.history)],
+      [
+        ...network.services,
+        guardedPeerQueries(member, queries, dataDir.origin, this.#opened.history, admission.checkSender),
+      ],
       http,
     )
     ports.peer.serve(servers)

@@ -35,6 +35,7 @@ import {
   plainAgent,
 } from '../../net/index.js'
 import type { Tracing } from '../../telemetry/tracing/index.js'
+import type { PeerAdmission } from '../auth/peer-admission.js'
 import type { PeerHttpGet } from '../bootstrap/existing-cluster.js'
 import { MIN_CLUSTER_VERSION } from '../bootstrap/new-member.js'
 import { findsClusterAutomatically } from '../bootstrap/plan.js'
@@ -216,13 +217,20 @@ export const peerReceiverFor = (member: Member): PeerReceiver<raftpb.Message> =>
 })
 
 /** Wraps the peer query service, so that it refuses removed members, and those of another cluster or origin. */
-export const guardedPeerQueries = (member: Member, queries: Service, origin: Origin, history: HistoryJudge): Service =>
+export const guardedPeerQueries = (
+  member: Member,
+  queries: Service,
+  origin: Origin,
+  history: HistoryJudge,
+  checkSender: PeerAdmission['checkSender'],
+): Service =>
   guardedQueries(queries, {
     memberId: member.id,
     clusterId: member.clusterId,
     origin,
     history,
     isRemoved: (id) => member.state.membership.isRemoved(id),
+    checkSender,
   })
 
 interface PeerServers {

@@ -102,3 +102,31 @@ t.test(
     t.notMatch(hidden.log, TUNNEL_LINE)
   },
 )
+
+t.test(
+  'with authentication, a verified certificate admits a member through the tunnel',
+  { skip: missingOpenssl },
+  async (t) => {
+    const workbench = new Workbench(t)
+    const lab = workbench.own(new CertificateLab())
+    lab.createCa('ca')
+    lab.certificate('ca', 'peer')
+    const tls = { cert: lab.read('peer.crt'), key: lab.read('peer.key'), ca: lab.read('ca.crt') }
+    const cluster = await workbench.startCluster({
+      size: 1,
+      addresses: [await proxied(workbench, tls)],
+      peerScheme: 'https',
+      flags: [
+        ...['--peer-cert-file', lab.path('peer.crt'), '--peer-key-file', lab.path('peer.key')],
+        ...['--peer-trusted-ca-file', lab.path('ca.crt'), '--peer-client-cert-auth', '--bcrypt-cost=4'],
+      ],
+    })
+    const { client } = cluster.members[0]!
+    await client.call('Auth/UserAdd', { name: 'root', password: 'root' })
+    await client.call('Auth/UserGrantRole', { user: 'root', role: 'root' })
+    await client.call('Auth/AuthEnable', {})
+    const joiner = await cluster.prepare()
+    await joiner.start({ initialCluster: cluster.initialCluster(), state: 'join' })
+    t.ok(joiner.log.includes(TUNNEL_LINE))
+  },
+)

@@ -362,7 +362,7 @@ export class Machine {
       random: this.#random.fork(),
       sockets: this.#world.network.socketsOf(this.host, clock),
       bcrypt: async () => ({
-        hash: (password, cost) => later(hashSync(password, cost, SALT)),
+        hash: (password, cost, salt?: Uint8Array) => later(hashSync(password, cost, salt ?? SALT)),
         verify: (password, hash) => later(verify(password, hash)),
       }),
       busyPoll: { begin: () => undefined, end: () => undefined },

@@ -2,7 +2,7 @@
 // Other releases read it, so the keys and their order are fixed, also where the types use other names.
 
 import { areTexts, isHexId, isObject, isText, parseFields, recordOf } from '../../../base/index.js'
-import { type SurvivingLogExtent, asLogEnd } from '../../../member/index.js'
+import { type SurvivingLogExtent, asLogEnd, asSuccessor } from '../../../member/index.js'
 import type { ProbeResponse, BootstrapAgreement, AgreedMember, BootstrapPlan, FormationStage } from './decide.js'
 import type { TokenReport } from './tokens.js'
 
@@ -15,6 +15,8 @@ export interface ClusterRecord extends TokenReport {
   readonly removals: ReadonlyMap<string, boolean>
   /** For each removed member, how much of its log the cluster is known to have. Earlier releases do not record this. */
   readonly kept?: ReadonlyMap<string, SurvivingLogExtent> | undefined
+  /** Peer URLs that removals have left to successors, by the successor's ID. */
+  readonly successors?: ReadonlyMap<string, readonly string[]> | undefined
 }
 
 export const encodeProbeResponse = ({ name, slot, stage, remembers, onlyJoins }: ProbeResponse): string =>
@@ -51,8 +53,24 @@ export function decodeProbeResponse(text: string): ProbeResponse | undefined {
   }
 }
 
-export const encodeClusterRecord = ({ clusterId, flag, proven, hasData, removals, kept }: ClusterRecord): string =>
-  JSON.stringify({ clusterId, flag, proven, hasData, removals: [...removals], kept: kept && [...kept] })
+export const encodeClusterRecord = ({
+  clusterId,
+  flag,
+  proven,
+  hasData,
+  removals,
+  kept,
+  successors,
+}: ClusterRecord): string =>
+  JSON.stringify({
+    clusterId,
+    flag,
+    proven,
+    hasData,
+    removals: [...removals],
+    kept: kept && [...kept],
+    successors: successors && [...successors],
+  })
 
 export function decodeClusterRecord(text: string): ClusterRecord | undefined {
   const value = parseFields(text)
@@ -62,7 +80,15 @@ export function decodeClusterRecord(text: string): ClusterRecord | undefined {
   if (token === undefined || removals === undefined || !isText(clusterId) || typeof hasData !== 'boolean')
     return undefined
   const kept = listOf(value['kept'], keptOf)
-  return { ...token, clusterId, hasData, removals: new Map(removals), ...(kept && { kept: new Map(kept) }) }
+  const successors = listOf(value['successors'], asSuccessor)
+  return {
+    ...token,
+    clusterId,
+    hasData,
+    removals: new Map(removals),
+    ...(kept && { kept: new Map(kept) }),
+    ...(successors && { successors: new Map(successors) }),
+  }
 }
 
 function keptOf(value: unknown): [string, SurvivingLogExtent] | undefined {

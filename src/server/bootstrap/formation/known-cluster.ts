@@ -140,7 +140,15 @@ export class KnownCluster implements LocalClusterRecords {
       (isDerivedFromFlags(identity, this.#config) ? flag : undefined)
     this.#written = found === undefined ? undefined : encodeClusterRecord(found)
     if (found !== undefined && forbidsBootstrap(found, flag)) this.#seen = found
-    this.#own = { clusterId, flag, proven, hasData: true, removals: stored?.removals ?? new Map(), kept: stored?.kept }
+    this.#own = {
+      clusterId,
+      flag,
+      proven,
+      hasData: true,
+      removals: stored?.removals ?? new Map(),
+      kept: stored?.kept,
+      successors: stored?.successors,
+    }
     this.#warnOfFlag()
   }
 
@@ -171,8 +179,13 @@ export class KnownCluster implements LocalClusterRecords {
     return other === undefined ? undefined : `the cluster ${tokenMismatch(other, token)}`
   }
 
-  noteRemoval(id: MemberId, { isAutomatic, kept }: RemovalCause): void {
-    this.#merge({ removals: new Map([[hexId(id), isAutomatic]]), kept: new Map([[hexId(id), kept]]) }, true)
+  noteRemoval(id: MemberId, { isAutomatic, kept, successor }: RemovalCause): void {
+    const successors = successor && new Map([successor])
+    this.#merge({ removals: new Map([[hexId(id), isAutomatic]]), kept: new Map([[hexId(id), kept]]), successors }, true)
+  }
+
+  urlsLeftTo(id: MemberId): readonly string[] {
+    return this.#own?.successors?.get(hexId(id)) ?? []
   }
 
   /**
@@ -239,7 +252,10 @@ export class KnownCluster implements LocalClusterRecords {
   /**
    * Adds to the record, and saves it. With `isOwn`, the new entries come from this member's log, and override old ones.
    */
-  #merge({ proven, removals, kept }: Pick<ClusterRecord, 'proven' | 'removals' | 'kept'>, isOwn = false): void {
+  #merge(
+    { proven, removals, kept, successors }: Omit<ClusterRecord, 'clusterId' | 'flag' | 'hasData'>,
+    isOwn = false,
+  ): void {
     const own = this.#own
     if (own === undefined) return
     const union = <T>(ours: ReadonlyMap<string, T> = new Map(), theirs: ReadonlyMap<string, T> = new Map()) =>
@@ -250,6 +266,7 @@ export class KnownCluster implements LocalClusterRecords {
       proven: own.proven ?? proven,
       removals: union(own.removals, removals),
       kept: kept === undefined ? own.kept : union(own.kept, kept),
+      successors: successors === undefined ? own.successors : union(own.successors, successors),
     }
     if (encodeClusterRecord(this.#own) === encodeClusterRecord(own)) return
     if (isProofNew) this.#warnOfFlag()

@@ -1,13 +1,18 @@
 // A leader for tests of the changes that it makes by itself. Its changes are applied at once.
 
 import { Membership } from '#src/core/apply/index.js'
-import type { MemberId } from '#src/base/index.js'
+import { type MemberId, hexId } from '#src/base/index.js'
 import type { EventHistory } from '#src/env/index.js'
 import { HandClock } from '../env.js'
 import { type MemberRecord, decodeMemberJson, errors, raftpb } from '#src/proto/index.js'
 import { LogLines } from '../member.js'
+import type { PeerCredentials } from '#src/member/index.js'
+import { parseRemovalCause } from '#src/member/cluster/local-cluster-records.js'
 import type { ConfigProposals } from '#src/member/cluster/config-proposals.js'
 import { AutoMemberChanges } from '#src/member/cluster/auto-member-changes.js'
+
+export const TRUSTED: PeerCredentials = { isTrusted: () => true, checkProof: async () => undefined }
+export const STRANGER: PeerCredentials = { isTrusted: () => false, checkProof: async () => errors.permissionDenied }
 
 export const urlOf = (id: bigint): string => `http://10.0.0.${id}:2380`
 
@@ -30,6 +35,7 @@ export class OneLeader {
   /** Last reason for each task. */
   readonly waits = new Map<string, string>()
   readonly steps: string[] = []
+  readonly #successors = new Map<string, readonly string[]>()
 
   constructor(members: readonly MemberRecord[], silent: readonly bigint[] = [], submits = Infinity, learnersMax = 1) {
     this.membership = new Membership({ put: () => undefined, delete: () => undefined }, learnersMax)
@@ -53,6 +59,7 @@ export class OneLeader {
       logger: new LogLines(),
       placement: { isReached: (id: MemberId) => !silent.has(id), isIsolated: false },
       links: { activeSinceMs: (id: MemberId) => (silent.has(id) ? undefined : clock.monotonicMs() - 6000) },
+      clusterFacts: { urlsLeftTo: (id: MemberId) => this.#successors.get(hexId(id)) ?? [] },
       barrier: { passed: async () => undefined },
       config: { submit },
       driver: { node: { isAlone: false }, tenure: () => ({ canceled: false }) },
@@ -70,12 +77,16 @@ export class OneLeader {
     return { ...common, autoChanges: new AutoMemberChanges(common) }
   }
 
-  #apply({ type, nodeId, context }: raftpb.ConfChange): Awaited<ReturnType<ConfigProposals['submit']>> {
+  #apply(change: raftpb.ConfChange): Awaited<ReturnType<ConfigProposals['submit']>> {
+    const { type, nodeId, context } = change
     const { state, membership } = this
     if (state.changes >= state.submits) return { kind: 'refused', status: errors.leaderChanged }
     state.changes++
-    if (type === raftpb.ConfChangeType.ConfChangeRemoveNode) membership.remove(nodeId)
-    else {
+    if (type === raftpb.ConfChangeType.ConfChangeRemoveNode) {
+      membership.remove(nodeId)
+      const { successor } = parseRemovalCause({ ...change, id: 1n })
+      if (successor !== undefined) this.#successors.set(...successor)
+    } else {
       const { isPromote: _, ...member } = decodeMemberJson(Buffer.from(context).toString())
       const refusal = membership.checkAdd(member)
       if (refusal !== undefined) return { kind: 'refused', status: refusal }
