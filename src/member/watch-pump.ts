@@ -123,7 +123,7 @@ export class WatchPump {
 
 /**
  * A watch stream that checks read permission when a watcher is created. It also tells the hub the watcher's user, for
- * the checks after a change of roles.
+ * the checks after a change of roles, or after `auth enable`.
  */
 export class AuthorizedWatchStream implements WatchRequests {
   static {
@@ -147,7 +147,7 @@ export class AuthorizedWatchStream implements WatchRequests {
   onRequest(request: etcdserverpb.WatchRequest, caller = this.#opener): void {
     const { createRequest: create } = request
     if (create === undefined) return this.#stream.onRequest(request)
-    const user = caller.kind === 'user' ? caller.name : undefined
+    const user = caller.kind === 'user' ? caller.name : caller.kind === 'member' ? undefined : ''
     this.#stream.create(create, user, () => this.#permissions.check(caller, create))
   }
 

@@ -8,10 +8,11 @@ import type { LeaseId } from '../../base/index.js'
 import { CallFailed, type LocalChannel, type LocalCallOptions } from '../invoker/index.js'
 import { type Caller, type ServerCall, Code, type Status, type UnaryCall } from '../../env/index.js'
 import { etcdserverpb, messageOf } from '../../proto/index.js'
+import { AUTH_ENABLED } from './anonymous-calls.js'
 import { errors, unmappedError } from './error-catalogue.js'
 
 const { DeleteRangeRequest, KVService, LeaseGrantRequest, LeaseService } = etcdserverpb
-const { WatchRequest, WatchService } = etcdserverpb
+const { WatchCreateRequest, WatchRequest, WatchService } = etcdserverpb
 
 /** The methods take ownership of their requests, return responses that the caller owns, and throw `CallFailed`. */
 export class InProcessClient {
@@ -61,17 +62,34 @@ export class InProcessClient {
     return (await this.#channel.unary(LeaseService, leaseGrant, request, this.#write)).id
   }
 
-  /** Yields the responses that have events. Ends when a compaction has canceled the watcher. */
+  /**
+   * Yields the responses that have events. Ends when a compaction has canceled the watcher. After `auth enable` it
+   * resumes like any client, so that a call whose certificate names a user keeps its place in the queue.
+   */
   async *watch(
     createRequest: etcdserverpb.WatchCreateRequest,
     signal: AbortSignal,
   ): AsyncGenerator<etcdserverpb.WatchResponse, void, void> {
-    const request = messageOf(WatchRequest, { createRequest })
     const options = { origin: this.#origin, caller: this.#reader, signal }
-    for await (const response of this.#channel.messages(WatchService, WatchService.methods.watch, request, options)) {
-      if (response.compactRevision !== 0) return
-      if (response.canceled) throw new CallFailed({ code: Code.unknown, message: response.cancelReason })
-      if (response.events.length > 0) yield response
+    const { watch } = WatchService.methods
+    let { startRevision } = createRequest
+    for (let isResuming = false; ; isResuming = true) {
+      const create = messageOf(WatchCreateRequest, { ...createRequest, startRevision })
+      const request = messageOf(WatchRequest, { createRequest: create })
+      try {
+        for await (const response of this.#channel.messages(WatchService, watch, request, options)) {
+          if (response.compactRevision !== 0) return
+          if (response.canceled)
+            throw new CallFailed(isResuming ? AUTH_ENABLED : { code: Code.unknown, message: response.cancelReason })
+          isResuming = false
+          if (response.events.length === 0) continue
+          startRevision = response.header!.revision + 1
+          yield response
+        }
+        return
+      } catch (error) {
+        if (isResuming || !(error instanceof CallFailed) || error.status !== AUTH_ENABLED) throw error
+      }
     }
   }
 }
@@ -102,5 +120,5 @@ function statusOf(error: unknown): Status {
   if (!(error instanceof CallFailed)) return unmappedError(error)
   const { code } = error.status
   const isKept = code === Code.canceled || code === Code.deadlineExceeded || code === Code.unknown
-  return isKept ? error.status : { code: Code.unknown, message: error.status.message }
+  return isKept || error.status === AUTH_ENABLED ? error.status : { code: Code.unknown, message: error.status.message }
 }

@@ -6,10 +6,13 @@ import { type LeaseId, RingQueue } from '../../base/index.js'
 import type { Caller, Status, StreamCall, StreamHandler, TaskQueue } from '../../env/index.js'
 import type { MemberApi, ResultWaiter } from '../../member/index.js'
 import { etcdserverpb } from '../../proto/index.js'
+import { AUTH_ENABLED } from './anonymous-calls.js'
 import { errors } from './error-catalogue.js'
 
 /** A stream yields after this many requests and responses, so that it does not block the event loop. */
 const SLICE_MESSAGES = 2048
+/** Stands for the use of leases, which needs a user and no permission. */
+const ANY_LEASE = new etcdserverpb.LeaseGrantRequest()
 
 class Renewal implements ResultWaiter<number> {
   readonly response = new etcdserverpb.LeaseKeepAliveResponse()
@@ -39,6 +42,8 @@ export class KeepAliveCall implements StreamHandler<etcdserverpb.LeaseKeepAliveR
   readonly #tasks: TaskQueue
   readonly #call: StreamCall<etcdserverpb.LeaseKeepAliveResponse>
   readonly #caller: Caller
+  /** Whether the stream was opened while authentication was off. */
+  readonly #isFromBeforeAuth: boolean
   /**
    * Unanswered renewals, oldest first. They stay here until they finish, even if the stream ends, so that they still
    * count against the member's limit (`leases.backlog`).
@@ -58,10 +63,12 @@ export class KeepAliveCall implements StreamHandler<etcdserverpb.LeaseKeepAliveR
     this.#tasks = tasks
     this.#call = call
     this.#caller = caller
+    this.#isFromBeforeAuth = caller.kind === 'anonymous' && member.check(ANY_LEASE, caller) === undefined
   }
 
   onMessage({ id }: etcdserverpb.LeaseKeepAliveRequest, caller = this.#caller): void {
     if (this.#over) return
+    if (this.#isFromBeforeAuth && this.#member.check(ANY_LEASE, caller) !== undefined) return this.#finish(AUTH_ENABLED)
     const { leases } = this.#member
     if (leases.backlog.isFull) return this.#finish(errors.tooManyRequests)
     // The header is taken first: a client that reads at this revision sees nothing newer than the renewal.

@@ -6,6 +6,7 @@ import { copyBytes } from '../../base/index.js'
 import { CallFailed, type LocalChannel } from '../invoker/index.js'
 import type { StreamCall, StreamHandler } from '../../env/index.js'
 import { etcdserverpb, keyBytesOf, messageOf, modRevisionOf, mvccpb, v3electionpb } from '../../proto/index.js'
+import { AUTH_ENABLED } from './anonymous-calls.js'
 import { InProcessClient } from './in-process-client.js'
 import { readLeader } from './leader-response.js'
 import { type LockQueueRange, oldestKeyRequest, lockQueueRange, watchAfter } from './queue-requests.js'
@@ -26,8 +27,12 @@ export class ElectionObserveStream implements StreamHandler<v3electionpb.LeaderR
   }
 
   onMessage({ name }: v3electionpb.LeaderRequest): void {
-    const end = (error: unknown): void => this.#call.end(error instanceof CallFailed ? error.status : undefined)
-    // Any inner failure ends the stream with OK: clients then observe again (as in etcd).
+    const end = (error: unknown): void => {
+      const status = error instanceof CallFailed ? error.status : undefined
+      // Any other inner failure ends the stream with OK: clients then observe again (as in etcd).
+      if (status === AUTH_ENABLED) this.#call.fail(status)
+      else this.#call.end(status)
+    }
     this.#observe(lockQueueRange(name)).then(end, end)
   }
 

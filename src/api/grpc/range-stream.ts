@@ -28,6 +28,7 @@ import {
   lazyPairsOf,
   pairCount,
 } from '../../proto/index.js'
+import { AUTH_ENABLED, isLockedOut } from './anonymous-calls.js'
 import { completeResponse, whenReadable } from './responses.js'
 import { checkRangeStream } from './validate.js'
 
@@ -56,6 +57,7 @@ export class RangeStream implements StreamHandler<etcdserverpb.RangeRequest> {
   readonly #options: RangeStreamOptions
   readonly #call: StreamCall<etcdserverpb.RangeStreamResponse>
   #caller: Caller
+  #isLockedOut = (): boolean => false
   #chunks: RangeChunks | undefined
   #sorted: SortedRange | undefined
   #waitsForDrain = false
@@ -78,6 +80,7 @@ export class RangeStream implements StreamHandler<etcdserverpb.RangeRequest> {
 
   onMessage(request: etcdserverpb.RangeRequest, caller = this.#caller): void {
     this.#caller = caller
+    this.#isLockedOut = () => isLockedOut(this.#options.member, this.#call, caller, request)
     const refusal = checkRangeStream(request)
     if (refusal !== undefined) {
       this.#call.fail(refusal)
@@ -160,6 +163,11 @@ export class RangeStream implements StreamHandler<etcdserverpb.RangeRequest> {
   }
 
   #send(response: etcdserverpb.RangeResponse, isLast: boolean): void {
+    if (this.#isLockedOut()) {
+      closeResponse(response)
+      closeResponse(this.#sorted?.whole)
+      return this.#fail(AUTH_ENABLED)
+    }
     if (isLast) completeResponse(this.#options.member, response)
     const message = new etcdserverpb.RangeStreamResponse()
     message.rangeResponse = response

@@ -4,6 +4,7 @@
 import type { Caller, CancelCause, Status, StreamCall, StreamHandler } from '../../env/index.js'
 import { type MemberApi, ClientSnapshotEnded } from '../../member/index.js'
 import { ALLOW_STALE, errors, etcdserverpb } from '../../proto/index.js'
+import { AUTH_ENABLED, isLockedOut } from './anonymous-calls.js'
 import { unmappedError } from './error-catalogue.js'
 
 /** A change of the leader fails the read barrier. etcdctl would not ask again, so the member does. */
@@ -27,7 +28,7 @@ export class SnapshotStream implements StreamHandler<etcdserverpb.SnapshotReques
   onMessage(request: etcdserverpb.SnapshotRequest, caller = this.#caller): void {
     const refusal = this.#member.check(request, caller)
     if (refusal !== undefined) this.#call.fail(refusal)
-    else if (this.#call.metadata.get(ALLOW_STALE) === 'true') void this.#send()
+    else if (this.#call.metadata.get(ALLOW_STALE) === 'true') void this.#send(request, caller)
     else this.#catchUp(request, caller, BARRIER_ATTEMPTS_MAX)
   }
 
@@ -49,7 +50,7 @@ export class SnapshotStream implements StreamHandler<etcdserverpb.SnapshotReques
       if (this.#gone.signal.aborted) return
       // The entries that were applied meanwhile may have revoked the permission.
       const refusal = this.#member.check(request, caller)
-      if (refusal === undefined) void this.#send()
+      if (refusal === undefined) void this.#send(request, caller)
       else this.#call.fail(refusal)
     }
     const onFailed = (status: Status): void => {
@@ -63,11 +64,12 @@ export class SnapshotStream implements StreamHandler<etcdserverpb.SnapshotReques
   }
 
   /** Sends all blobs. Never rejects. */
-  async #send(): Promise<void> {
+  async #send(request: etcdserverpb.SnapshotRequest, caller: Caller): Promise<void> {
     const { signal } = this.#gone
     try {
       for await (const part of this.#member.snapshot(signal)) {
         if (signal.aborted) return
+        if (isLockedOut(this.#member, this.#call, caller, request)) return this.#call.fail(AUTH_ENABLED)
         const response = Object.assign(new etcdserverpb.SnapshotResponse(), part)
         if (!this.#call.send(response)) await new Promise<void>((resolve) => (this.#onDrain = resolve))
       }

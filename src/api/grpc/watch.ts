@@ -31,6 +31,7 @@ import {
 } from '../../env/index.js'
 import type { MemberApi, WatchRequests, WatchSink } from '../../member/index.js'
 import { SharedWatchResponse, DirectWatchCodec, etcdserverpb, eventFieldBytes, watchPieces } from '../../proto/index.js'
+import { AUTH_ENABLED } from './anonymous-calls.js'
 import { errors } from './error-catalogue.js'
 
 const { WatchService } = etcdserverpb
@@ -130,6 +131,10 @@ class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, WatchSink {
 
   onStalled(): void {
     this.call.fail(errors.responseStalled)
+  }
+
+  onAuthEnabled(): void {
+    this.call.fail(AUTH_ENABLED)
   }
 
   onOverflow(): void {

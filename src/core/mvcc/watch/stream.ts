@@ -30,6 +30,8 @@ export interface WatchSink {
   onOverflow(): void
   /** Called when the client reads nothing while others wait for its memory. The owner fails the stream. */
   onStalled?(): void
+  /** Called when the stream has watchers from before authentication was enabled. The owner fails the stream. */
+  onAuthEnabled?(): void
 }
 
 /** The hub, as a stream sees it. */
@@ -208,7 +210,8 @@ export class HubStream implements WatchMemoryWaiter, EventStream {
 
   /**
    * Returns whether the watcher may still receive events, and cancels it if its user has lost the permission. The check
-   * runs only once after each change of permissions.
+   * runs only once after each change of permissions. A watcher without a user ends its whole stream instead: clients
+   * give up a cancelled watcher, but resume those of a broken stream, with their login.
    */
   confirm(watcher: Watcher): boolean {
     const host = this.#host
@@ -217,8 +220,13 @@ export class HubStream implements WatchMemoryWaiter, EventStream {
     if (watcher.user === undefined || watcher.state === WatcherState.compacted) return true
     const denied = host.recheck?.(watcher.user, watcher.range)
     if (denied === undefined) return true
+    const response = this.#remove(watcher, goErrorText(denied))
     // `#sendControl` and its limit are not needed: each watcher is cancelled at most once.
-    this.#send(this.#remove(watcher, goErrorText(denied)))
+    if (watcher.user !== '') this.#send(response)
+    else if (!this.#closed) {
+      this.close()
+      this.sink.onAuthEnabled?.()
+    }
     return false
   }
 

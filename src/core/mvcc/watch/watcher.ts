@@ -103,7 +103,7 @@ export class Watcher {
   hold: HistoryHold | undefined = undefined
   /** Events collected by the running pass; only set while `passing`. */
   batch: EventBatch | undefined = undefined
-  /** The user who created the watcher; undefined while authentication was off. */
+  /** The user who created the watcher: empty while authentication was off, and undefined for the member itself. */
   user: string | undefined = undefined
   /** The hub's `permissionEpoch` in which the permission was checked last. */
   permissionEpoch = 0
