@@ -17,6 +17,9 @@ import { memberDirIn, memberPathFilter, walDirIn } from '../../storage/index.js'
 
 const WITHOUT_LEADER =
   'the member may lack acknowledged writes; ask another, or use "quorate snapshot save --allow-stale"'
+const CANNOT_ENCRYPT =
+  `a snapshot cannot be encrypted: leave out --${ENCRYPTION_KEYS_FLAG.name} to save a plain one, ` +
+  'or give it to "quorate backup run" for an encrypted archive'
 
 export const save: Subcommand = {
   usage: '{<filename> | --data-dir {dir} | <filename> --data-dir {dir} --salvage} [flags]',
@@ -41,6 +44,7 @@ export const save: Subcommand = {
   ],
   run: async (flags, args) => {
     if (flags.isOn('salvage')) return salvage(flags, args)
+    if (flags.isOnCommandLine(ENCRYPTION_KEYS_FLAG.name)) throw badArguments(CANNOT_ENCRYPT)
     if (flags.isGiven(ENCRYPTION_KEYS_FLAG.name)) process.stderr.write('Warning: the snapshot is not encrypted\n')
     if (flags.isGiven('data-dir')) return writeEtcdDatabase(flags, args)
     const path = onlyArgument(args, 'snapshot save expects one argument <filename>')

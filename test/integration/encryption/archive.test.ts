@@ -1,5 +1,5 @@
 // Encrypted archives, and restores that make encrypted members.
-import { cpSync, readFileSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
@@ -41,6 +41,11 @@ t.test('an archive continues through a kill and a key rotation', async (t) => {
     code: 0,
     stdout: containing('encryption: ok (keys new old, plain none)'),
   })
+  matches(t, await run('snapshot', 'save', '--endpoints', member.endpoint, flag, snapshot), {
+    code: 128,
+    stderr: containing('a snapshot cannot be encrypted'),
+  })
+  t.notOk(existsSync(snapshot))
   matches(t, await run('snapshot', 'save', '--endpoints', member.endpoint, snapshot), { code: 0 })
 })
 

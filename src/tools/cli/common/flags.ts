@@ -60,10 +60,17 @@ export class FlagValues {
   readonly #texts: ReadonlyMap<string, string>
   /** Each value that was given, in order. */
   readonly #given: ReadonlyMap<string, readonly string[]>
+  readonly #named: ReadonlySet<string>
   /** Number of the arguments before `--`; undefined without that word. */
   readonly dashAt: number | undefined
 
-  constructor(texts: ReadonlyMap<string, string>, given: ReadonlyMap<string, readonly string[]>, dashAt?: number) {
+  constructor(
+    texts: ReadonlyMap<string, string>,
+    given: ReadonlyMap<string, readonly string[]>,
+    named: ReadonlySet<string>,
+    dashAt?: number,
+  ) {
+    this.#named = named
     this.dashAt = dashAt
     this.#texts = texts
     this.#given = given
@@ -71,6 +78,11 @@ export class FlagValues {
 
   isGiven(name: string): boolean {
     return this.#given.has(name)
+  }
+
+  /** Like `isGiven`, but false for a value from a variable, which may be meant for other commands. */
+  isOnCommandLine(name: string): boolean {
+    return this.#named.has(name)
   }
 
   /** All values of a flag that may be repeated; its default when it was not given. */
@@ -191,7 +203,7 @@ export const parseFlags = (
     named.add(flag.name)
     sources.set(flag.name, `--${flag.name}`)
   }
-  const flags = new FlagValues(texts, given, dashAt)
+  const flags = new FlagValues(texts, given, named, dashAt)
   const warnings = known.flatMap(({ name, value, isZeroAbsent }) => {
     const isEmpty = !flags.isGiven(name) || (value === '' && flags.texts(name).includes(''))
     const state = isEmpty ? 'empty' : isZeroAbsent === true && flags.count(name) === 0 ? '0' : undefined
