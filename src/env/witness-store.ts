@@ -5,6 +5,8 @@ export interface StoredObject {
   readonly bytes: Uint8Array
   /** Names this content, as an ETag does. Opaque. */
   readonly tag: string
+  /** Time since the last write, by the store's own clock, in whole seconds at best. 0 if the store does not say. */
+  readonly ageMs: number
 }
 
 /**

@@ -21,6 +21,7 @@ const BODY_BYTES_MAX = 4096
 const READ = 'read objects, or list the bucket to learn that one is missing'
 const WRITE = 'write objects'
 
+type Headers = Readonly<Record<string, string | undefined>>
 type Request<T> = (client: S3Client, object: { Bucket: string; Key: string }, signal: AbortSignal) => Promise<T>
 
 export class S3WitnessStore implements WitnessStore {
@@ -41,10 +42,21 @@ export class S3WitnessStore implements WitnessStore {
   read(name: string, signal: AbortSignal): Promise<StoredObject | undefined> {
     return this.#call(name, READ, signal, async (client, object, abortSignal) => {
       try {
-        const { Body, ETag: tag } = await client.send(new GetObjectCommand(object), { abortSignal })
+        const command = new GetObjectCommand(object)
+        let ageMs = 0
+        // The SDK does not hand out the `Date` of a response.
+        command.middlewareStack.add(
+          (next) => async (args) => {
+            const result = await next(args)
+            ageMs = ageOf((result.response as { readonly headers: Headers }).headers)
+            return result
+          },
+          { step: 'deserialize' },
+        )
+        const { Body, ETag: tag } = await client.send(command, { abortSignal })
         // A proxy may send the status 200 with its own page.
         if (!tag || Body === undefined) throw new Error('the response is not the object: it has no ETag')
-        return { bytes: Uint8Array.from(await Body.transformToByteArray()), tag }
+        return { bytes: Uint8Array.from(await Body.transformToByteArray()), tag, ageMs }
       } catch (error) {
         // The status 404 alone may also mean a missing bucket, or a wrong endpoint.
         if (isRefusal(error, 404, 'NoSuchKey')) return undefined
@@ -121,6 +133,10 @@ export class S3WitnessStore implements WitnessStore {
     return client
   }
 }
+
+/** Both times are the store's, so the clock of this machine does not matter. */
+const ageOf = ({ date = '', 'last-modified': modified = '' }: Headers): number =>
+  Math.max(0, Date.parse(date) - Date.parse(modified)) || 0
 
 const isRefusal = (error: unknown, status: number, code: string): boolean =>
   hasStatus(error, status) && (error as Error).name === code

@@ -2,8 +2,7 @@ import t from 'tap'
 import { seededRandom, seedsToRun } from '#support/base.js'
 import { clusterId, index, memberId, term } from '../../base/index.js'
 import { type WitnessRecord, drawRecordNumber } from '../../core/raft/index.js'
-import type { StoredObject, WitnessStore } from '../../env/index.js'
-import { decodeRecord, encodeRecord, honoursConditions } from './record.js'
+import { decodeRecord, encodeRecord } from './record.js'
 import { decodeTicket, encodeTicket } from './ticket.js'
 
 const ODD_VALUES = [null, -1, 0.5, 2 ** 53, '', 'FF', '0x1', 'f'.repeat(17), [], {}, true]
@@ -46,31 +45,4 @@ t.test('records and tickets come back as written, and no damaged one throws', as
     }
     if (decodeTicket(partner, encodeTicket(self, ticket)) !== undefined) t.fail("another member's ticket counts")
   }
-})
-
-/** A store that heeds only some conditions, and like MinIO takes any ETag for a missing object. */
-function storeThat(heeds: { tag: boolean; absence: boolean }, constantTag?: string): WitnessStore {
-  let object: StoredObject | undefined
-  return {
-    url: 's3://b/p',
-    read: async () => object,
-    swap: async (_, tag, bytes) => {
-      if (object !== undefined && object.tag !== tag && (tag === undefined ? heeds.absence : heeds.tag)) return false
-      object = { bytes, tag: constantTag ?? String(bytes) }
-      return true
-    },
-  }
-}
-
-t.test('a store must heed both kinds of condition, also at a second start', async (t) => {
-  const [random, { signal }] = [seededRandom(1), new AbortController()]
-  for (const tag of [true, false]) {
-    for (const absence of [true, false]) {
-      const store = storeThat({ tag, absence })
-      for (const start of [1, 2])
-        t.equal(await honoursConditions(store, 'probe', random, signal), tag && absence, `${tag} ${absence} ${start}`)
-    }
-  }
-  const unchanging = storeThat({ tag: true, absence: true }, '"1"')
-  t.equal(await honoursConditions(unchanging, 'probe', random, signal), false, 'ETags that never change')
 })

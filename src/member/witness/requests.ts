@@ -3,7 +3,8 @@
 import { type MemberId, SerialQueue, errorText, hexId } from '../../base/index.js'
 import type { Ticket, WitnessRequest, WitnessResponse } from '../../core/raft/index.js'
 import type { LogStorage, Random, WitnessStore } from '../../env/index.js'
-import { honoursConditions, readRecord, swapRecord } from './record.js'
+import { readRecord, swapRecord } from './record.js'
+import { honoursConditions } from './store-check.js'
 import { type TicketStorage, encodeTicket } from './ticket.js'
 
 export interface WitnessRequestsParts {
@@ -43,8 +44,9 @@ export class WitnessRequests {
 
   async #ask(request: WitnessRequest & { kind: 'read' | 'swap' }, signal: AbortSignal): Promise<WitnessResponse> {
     const { self, store, random } = this.#parts
-    this.#isFit ??= await honoursConditions(store, `probe-${hexId(self)}`, random, signal)
-    if (!this.#isFit) throw new Error(`${store.url} ignores the conditions of writes, so it cannot hold a witness`)
+    if (request.kind === 'swap') this.#isFit ??= await honoursConditions(store, `probe-${hexId(self)}`, random, signal)
+    if (this.#isFit === false)
+      throw new Error(`${store.url} ignores the conditions of writes, so it cannot hold a witness`)
     if (request.kind === 'read') return readRecord(store, signal)
     if (await swapRecord(store, request.tag, request.record, signal)) return 'done'
     throw new Error(`${store.url} refuses a write, although its condition names the version that was just read`)

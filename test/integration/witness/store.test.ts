@@ -127,6 +127,24 @@ t.test('a read returns only a whole, small object', async (t) => {
   await s3.allClosed()
 })
 
+t.test("an object's age comes from the store's two dates", async (t) => {
+  const s3 = await mock(t)
+  const [earlier, later] = ['Mon, 01 Jan 2001 00:00:00 GMT', 'Mon, 01 Jan 2001 00:01:30 GMT']
+  const cases = [
+    [{ date: later, 'last-modified': earlier }, 90_000],
+    [{ date: earlier, 'last-modified': later }, 0],
+    [{ date: later }, 0],
+    [{ 'last-modified': earlier }, 0],
+  ] as const
+  for (const [dates, ageMs] of cases) {
+    s3.answer = (response) => {
+      response.sendDate = false
+      response.writeHead(200, { etag: '"tag"', ...dates }).end('record')
+    }
+    t.equal((await s3.read())?.ageMs, ageMs)
+  }
+})
+
 t.test('one connection is kept, until a call on it is given up', async (t) => {
   const s3 = await mock(t)
   await s3.read()

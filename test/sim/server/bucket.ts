@@ -14,8 +14,8 @@ export const WITNESS = `--quorate-witness=${USUAL_URL}`
 const LATE_MS_MAX = [1500, 3000, 12_000]
 
 export class Bucket {
-  /** Objects by their URL. */
-  readonly objects = new Map<string, StoredObject>()
+  /** Objects by their URL. One without `writtenMs` has no known age. */
+  readonly objects = new Map<string, Omit<StoredObject, 'ageMs'> & { readonly writtenMs?: number }>()
   /** Hosts whose packets do not reach the bucket, and hosts whose credentials it refuses. */
   readonly cut = new Set<string>()
   readonly refused = new Set<string>()
@@ -55,6 +55,15 @@ export class Bucket {
     return [...this.objects.values()].flatMap(({ bytes }) => decodeRecord(bytes) ?? [])
   }
 
+  #read(url: string): StoredObject | undefined {
+    const object = this.objects.get(url)
+    if (object === undefined) return undefined
+    const { nowMs } = this.#timeline
+    const { bytes, tag, writtenMs = nowMs } = object
+    // The dates of HTTP have whole seconds.
+    return { bytes, tag, ageMs: 1000 * (Math.floor(nowMs / 1000) - Math.floor(writtenMs / 1000)) }
+  }
+
   /** Returns the store of one process. */
   storeOf(url: string, host: string, clock: ProcessClock): WitnessStore {
     const send = <T>(signal: AbortSignal, swaps: 0 | 1, serve: () => T): Promise<T> =>
@@ -85,11 +94,12 @@ export class Bucket {
       })
     return {
       url,
-      read: (name, signal) => send(signal, 0, () => this.objects.get(`${url}/${name}`)),
+      read: (name, signal) => send(signal, 0, () => this.#read(`${url}/${name}`)),
       swap: (name, tag, bytes, signal) =>
         send(signal, name === 'witness' ? 1 : 0, () => {
           if (!this.ignoresConditions && this.objects.get(`${url}/${name}`)?.tag !== tag) return false
-          this.objects.set(`${url}/${name}`, { bytes, tag: createHash('md5').update(bytes).digest('hex') })
+          const writtenMs = this.#timeline.nowMs
+          this.objects.set(`${url}/${name}`, { bytes, tag: createHash('md5').update(bytes).digest('hex'), writtenMs })
           if (name === 'witness' && (signal.aborted || clock.isEnded)) this.onLateSwap?.()
           return true
         }),
