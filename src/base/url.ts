@@ -4,6 +4,7 @@
 import { isIp, joinHostPort, splitHostPort } from './host-port.js'
 import { type ParseResult, parseFailure, parseSuccess } from './parsed.js'
 import { quote } from './quote.js'
+import { withoutSecrets } from './secrets.js'
 
 /** Parts of a URL. Percent escapes are not decoded. */
 export interface UrlParts {
@@ -27,7 +28,10 @@ const splitUrl = (text: string): UrlParts => {
 export const parseUrl = (text: string): ParseResult<UrlParts> => {
   const parts = splitUrl(text)
   const why = urlProblem(text, parts)
-  return why === undefined ? parseSuccess(parts) : parseFailure(`parse ${quote(text)}: ${why}`)
+  if (why === undefined) return parseSuccess(parts)
+  // A password with a `/` is taken for the port, so `why` could quote it.
+  const shown = withoutSecrets(text)
+  return parseFailure(`parse ${quote(shown)}: ${urlProblem(shown, splitUrl(shown)) ?? 'net/url: invalid userinfo'}`)
 }
 
 export interface HostPort {

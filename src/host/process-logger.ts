@@ -2,7 +2,7 @@
 // with tabs.
 
 import pino from 'pino'
-import { hexId } from '../base/index.js'
+import { hexId, withoutSecrets } from '../base/index.js'
 import type { LogFields, Logger } from '../env/index.js'
 import type { LogLevel } from './journald.js'
 import { LogSampler } from './log-sampler.js'
@@ -145,7 +145,9 @@ export const loggerForOutputs = (
   exit: (code: number) => never = (code) => process.exit(code),
 ): ProcessLogger => {
   const clock = new FineWallClock()
-  const write = (text: string): void => {
+  const write = (json: string): void => {
+    // Any field or error may repeat a URL as the operator gave it.
+    const text = withoutSecrets(json)
     const line = format === 'json' ? text : toConsole(text)
     const level = text.slice(LEVEL_AT, text.indexOf('"', LEVEL_AT)) as LogLevel
     for (const output of outputs) output.write(line, level)

@@ -1,6 +1,6 @@
 // HTTP handlers of the client port and of --listen-metrics-urls.
 
-import { BUILD } from '../../base/index.js'
+import { BUILD, withoutSecrets } from '../../base/index.js'
 import type { Logger } from '../../env/index.js'
 import { type AccessOptions, withHostAndCorsChecks } from './access.js'
 import { refusingForeignPages } from './foreign-pages.js'
@@ -138,7 +138,7 @@ const monitoringPaths = (deps: MonitoringDeps): Map<string, HttpHandler> => {
   paths.set(
     '/quorate/journal',
     onlyGet((_request, response) =>
-      sendJson(response, goJson({ ...eventHistory(), build: BUILD }), { 'Cache-Control': 'no-store' }),
+      sendJson(response, withoutSecrets(goJson({ ...eventHistory(), build: BUILD })), { 'Cache-Control': 'no-store' }),
     ),
   )
   return paths

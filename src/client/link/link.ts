@@ -1,5 +1,6 @@
 // Interface to one server, whether it is reached over gRPC or runs in this process.
 
+import { withoutSecrets } from '../../base/index.js'
 import { Code, type Codec, type Method, type Status } from '../../env/index.js'
 import { type CallOptions, EtcdError, type ErrorCode } from '../api.js'
 import { type ConnectFailure, withCause } from './causes.js'
@@ -101,8 +102,9 @@ export class NotSent extends Error {
 }
 
 export function notConnected(endpoint: string, failure: ConnectFailure, isLasting = false): NotSent {
-  const error = new NotSent(`no connection to ${endpoint}: ${failure.text}`, isLasting)
-  withCause(error.reason, [{ ...failure, endpoint }])
+  const shown = withoutSecrets(endpoint)
+  const error = new NotSent(`no connection to ${shown}: ${failure.text}`, isLasting)
+  withCause(error.reason, [{ ...failure, endpoint: shown }])
   return error
 }
 

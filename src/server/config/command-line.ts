@@ -1,26 +1,29 @@
 // Parses the command line by the rules of Go's flag package.
 
+import { shownArguments } from '../../base/index.js'
 import { FLAG_GROUPS, type FlagName, isFlagName, flagDefinition } from './flag-table.js'
 import { quote } from './go-text.js'
 import { flagHelp, usage } from './help.js'
 import { type ExitOutcome, exit } from './outcome.js'
+import { shownValue } from './environment.js'
 import { type Settings, isBooleanFlag } from './settings.js'
 import { suggestionFor } from './suggestion.js'
 
 /**
  * Applies `argv`, which excludes the program's name, to `settings`. Stops at the first argument that is not a flag, and
- * returns it as `stray`. Returns an `ExitOutcome` for `--help` or an invalid flag.
+ * returns it as `stray`, unless it is part of a secret. Returns an `ExitOutcome` for `--help` or an invalid flag.
  */
 export const parseCommandLine = (
   argv: readonly string[],
   settings: Settings,
 ): { readonly stray: string | undefined } | ExitOutcome => {
+  const shown = shownArguments(argv)
   for (let i = 0; i < argv.length; i++) {
     const argument = argv[i]!
-    if (argument.length < 2 || !argument.startsWith('-')) return { stray: argument }
-    if (argument === '--') return { stray: argv[i + 1] }
+    if (argument.length < 2 || !argument.startsWith('-')) return { stray: shown[i] }
+    if (argument === '--') return { stray: shown[i + 1] }
     const body = argument.slice(argument.startsWith('--') ? 2 : 1)
-    if (body === '' || body.startsWith('-') || body.startsWith('=')) return refuse(`bad flag syntax: ${argument}`)
+    if (body === '' || body.startsWith('-') || body.startsWith('=')) return refuse(`bad flag syntax: ${shown[i]}`)
     const cut = body.indexOf('=', 1)
     const name = cut < 0 ? body : body.slice(0, cut)
     let value = cut < 0 ? undefined : body.slice(cut + 1)
@@ -34,7 +37,7 @@ export const parseCommandLine = (
       else return refuse(`flag needs an argument: -${name}`)
     }
     const error = settings.setText(name, value)
-    if (error !== undefined) return refuse(badValue(name, value, error))
+    if (error !== undefined) return refuse(badValue(name, shownValue(name, value), error))
   }
   return { stray: undefined }
 }

@@ -226,6 +226,13 @@ t.test('invalid URLs end the process at once', async (t) => {
   t.equal(mustExit({ file: 'cors: foo' }).code, 2)
 })
 
+t.test('--cors trusts every page only if it says so', async (t) => {
+  for (const input of [{}, { file: 'cors:' }, { file: "cors: ''" }, { env: { ETCD_CORS: '' } }])
+    t.same(mustRun(input).config.flags.cors, [])
+  for (const input of [{ argv: ['--cors=*'] }, { file: "cors: '*'" }, { env: { ETCD_CORS: '*' } }])
+    t.same(mustRun(input).config.flags.cors, ['*'])
+})
+
 t.test('checks state, gates and timing as for flags', async (t) => {
   t.equal(errorOf({ file: 'initial-cluster-state: bogus' }), 'unexpected clusterState "bogus"')
   const auto = 'initial-cluster-state: auto\nquorate-expect:'

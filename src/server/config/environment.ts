@@ -1,5 +1,6 @@
 // Reads the ETCD_* variables, one for each flag. They are ignored if there is a configuration file.
 
+import { REDACTED, withoutSecrets } from '../../base/index.js'
 import { FLAG_NAMES, type FlagName, envVariableOf } from './flag-table.js'
 import { isRemovedFlag } from './flags-removed.js'
 import { quote } from './go-text.js'
@@ -17,10 +18,13 @@ export interface EnvironmentResult {
 
 const NAMES_BY_TEXT = [...FLAG_NAMES].sort()
 
-/** Flags whose variables are logged with a redacted value. Differs: etcd logs the value. */
+/** Flags whose values are never shown. Differs: etcd logs the value. */
 const SECRET: ReadonlySet<FlagName> = new Set<FlagName>(['discovery-password', 'discovery-user'])
 /** Matches the name or value of an unknown variable that may be a secret. `@` ends the password in a URL. */
 const MAY_BE_SECRET = /pass|pasw|psw|pw|sig=|secret|token|jwt|key|cred|auth|user|login|root|admin|private|@/i
+
+export const shownValue = (name: FlagName, value: string): string =>
+  SECRET.has(name) ? REDACTED : withoutSecrets(value)
 
 /** Applies `env` to the settings that the command line left unset. An empty variable counts as missing, except for the time of a restore. */
 export const applyEnvironment = (env: NodeJS.ProcessEnv, settings: Settings): EnvironmentResult => {
@@ -42,11 +46,10 @@ export const applyEnvironment = (env: NodeJS.ProcessEnv, settings: Settings): En
     const problem = settings.setText(name, value)
     if (problem !== undefined && isRemovedFlag(name)) settings.putChecked(name, value)
     else if (problem !== undefined) {
-      error = `invalid value ${quote(value)} for ${variable}: ${problem}`
+      error = `invalid value ${quote(shownValue(name, value))} for ${variable}: ${problem}`
       continue
     }
-    const shown = SECRET.has(name) ? '<redacted>' : value
-    const fields = { 'variable-name': variable, 'variable-value': shown }
+    const fields = { 'variable-name': variable, 'variable-value': shownValue(name, value) }
     lines.push(line('info', 'recognized and used environment variable', fields))
   }
   let conflict: DeferredLogLine | undefined
@@ -64,7 +67,7 @@ export const applyEnvironment = (env: NodeJS.ProcessEnv, settings: Settings): En
     // secret-settings.ts reads these.
     if (variable === BITNAMI_PASSWORD || variable === BITNAMI_PASSWORD_FILE) continue
     if (variable.startsWith('ETCD_')) {
-      const shown = value !== '' && MAY_BE_SECRET.test(`${variable}=${value}`) ? '<redacted>' : value
+      const shown = value !== '' && MAY_BE_SECRET.test(`${variable}=${value}`) ? REDACTED : value
       lines.push(line('warn', 'unrecognized environment variable', { 'environment-variable': `${variable}=${shown}` }))
     }
   }

@@ -1,7 +1,7 @@
 // Loads the configuration from the command line, the environment and the file. The outcome is to run with it, or to
 // exit.
 
-import { errorText } from '../../base/index.js'
+import { errorText, shownArguments } from '../../base/index.js'
 import { parseAuthToken } from './auth-token.js'
 import { type MachineFiles, useBitnamiVolume } from './bitnami-volume.js'
 import { type ConfigParts, buildConfig, quotaLogLines } from './build-config.js'
@@ -88,14 +88,14 @@ export const loadConfig = (
 class Loading {
   readonly #settings: Settings
   #logging: LoggingConfig | undefined
-  readonly #argv: readonly string[]
+  readonly #commandLine: readonly string[]
   readonly #early: DeferredLogLine[] = []
   readonly #lines: DeferredLogLine[]
   readonly #unknownKeys: UnknownKey[] = []
 
   constructor(argv: readonly string[], settings: Settings, lines: DeferredLogLine[] = []) {
     this.#lines = lines
-    this.#argv = argv
+    this.#commandLine = ['etcd', ...shownArguments(argv)]
     this.#settings = settings
   }
 
@@ -147,7 +147,7 @@ class Loading {
         }),
       )
     }
-    const config = buildConfig({ settings, logging, ...start }, lines)
+    const config = buildConfig({ settings, logging, commandLine: this.#commandLine, ...start }, lines)
     lines.push(...quotaLogLines(config.quotaConfiguredBytes), ...openTelemetryWarnings(settings, env))
     return { kind: 'run', config, earlyLines: this.#early, lines }
   }
@@ -161,7 +161,7 @@ class Loading {
   }
 
   #logRunning(): void {
-    this.#lines.push(line('info', 'Running: ', { args: ['etcd', ...this.#argv] }))
+    this.#lines.push(line('info', 'Running: ', { args: this.#commandLine }))
   }
 
   /**

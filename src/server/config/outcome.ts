@@ -1,5 +1,6 @@
 // Outcome of loading the configuration.
 
+import { withoutSecrets } from '../../base/index.js'
 import type { LogFields } from '../../env/index.js'
 import type { LoggingConfig, ServerConfig } from './server-config.js'
 
@@ -46,6 +47,6 @@ export const exit = (code: number, what: Partial<Omit<ExitOutcome, 'kind' | 'cod
   earlyLines: what.earlyLines ?? [],
   logging: what.logging,
   lines: what.lines ?? [],
-  stderr: what.stderr ?? '',
+  stderr: withoutSecrets(what.stderr ?? ''),
   stdout: what.stdout ?? '',
 })

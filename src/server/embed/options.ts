@@ -1,5 +1,6 @@
 // Builds the configuration of an embedded member from its options, with the same checks as for flags.
 
+import { withoutSecrets } from '../../base/index.js'
 import {
   type ConfigOutcome,
   type RunOutcome,
@@ -68,7 +69,7 @@ const noFile = (): never => {
 const refusalText = ({ lines, stderr }: Extract<ConfigOutcome, { kind: 'exit' }>): string => {
   const last = lines.at(-1)
   const error = last?.fields['error']
-  return typeof error === 'string' ? error : (last?.message ?? stderr.split('\n', 1)[0]!)
+  return withoutSecrets(typeof error === 'string' ? error : (last?.message ?? stderr.split('\n', 1)[0]!))
 }
 
 /** Matches the error of Go's flag package: `invalid value "x" for flag -max-txn-ops: parse error`. */

@@ -99,7 +99,7 @@ export function clientEndpoints(
     versions: versionsOf(member, () => SERVER_VERSION),
     access: httpAccessOptions(config, env, member),
     debugVars: () => ({
-      commandLine: process.argv,
+      commandLine: config.commandLine,
       fileDescriptorLimit: openFileLimit() ?? 0,
       memory: { ...memoryUsage() },
       raft: {

@@ -1,6 +1,6 @@
 // Selects and runs subcommands, and determines the exit code.
 
-import { errorText } from '../../../base/index.js'
+import { errorText, withoutSecrets } from '../../../base/index.js'
 import { exitAtOnce } from '../../../host/index.js'
 import {
   completeFlags,
@@ -71,7 +71,7 @@ export interface CommandOutput {
 
 const standard: CommandOutput = {
   out: (text) => void process.stdout.write(text),
-  err: (text) => void process.stderr.write(text),
+  err: (text) => void process.stderr.write(withoutSecrets(text)),
 }
 
 export const usageText = (name: string, { usage, flags, globalFlags }: CommandHelp): string =>
