@@ -91,7 +91,7 @@ t.test('a corrupt learner can be replaced too', async (t) => {
 })
 
 t.test('an old id that is not listed needs credentials', async (t) => {
-  const { replacements, state } = setup(THREE, [])
+  const { replacements, state } = setup(THREE, [9n])
   const unknown = { oldId: 9n as MemberId, newId: NEW, peerUrls: [urlOf(9n)] }
   for (const peerUrls of [unknown.peerUrls, []])
     t.equal(await replacements.replaceHere({ ...unknown, peerUrls }, STRANGER), errors.permissionDenied)

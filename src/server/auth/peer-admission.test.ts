@@ -20,7 +20,7 @@ const WRONG = /password is not that of root/
 const hashOf = (password: string, cost = 4): Uint8Array => toEtcdBcryptHash(hashSync(password, cost))
 
 /** Connects a joiner with a leader. The tests change both through `world`. */
-function setup(clusterId = CLUSTER) {
+function setup(clusterId = CLUSTER, rootPassword = '') {
   const world = { hash: hashOf('secret'), file: 'secret', nowMs: 0, warnings: 0, salt: '', isStarting: true }
   const authStore = { enabled: true, user: () => ({ password: world.hash }) }
   const membership = { get: (id: MemberId) => (id === LISTED ? {} : undefined) }
@@ -41,7 +41,11 @@ function setup(clusterId = CLUSTER) {
     if (world.salt !== '') status.rootSalt = world.salt
     return { status } as never
   }
-  const config = { bcryptCost: 4, flags: { 'quorate-root-password-file': '/password' } } as never
+  const config = {
+    bcryptCost: 4,
+    rootPassword,
+    flags: { 'quorate-root-password-file': rootPassword ? '' : '/password' },
+  } as never
   const joiner = withRootProof(config, { fs: { readOperatorFile: async () => Buffer.from(world.file) } }, leader)
   const ask = async (request: AdmissionRequest = JOIN): Promise<string> => {
     const { joinMember, replaceMember } = QueryService.methods
@@ -81,6 +85,11 @@ t.test('the current password counts, and a corrected file needs no restart', asy
   t.match(await ask(), /cannot prove the password of root: \/password is empty/)
   world.file = 'changed'
   t.equal(await ask(), '')
+})
+
+t.test('ETCD_ROOT_PASSWORD counts like the file', async (t) => {
+  t.equal(await setup(CLUSTER, 'secret').ask(), '')
+  t.ok(WRONG.test(await setup(CLUSTER, 'other').ask()))
 })
 
 t.test('a root without a password admits nobody', async (t) => {

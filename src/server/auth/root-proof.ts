@@ -14,7 +14,7 @@ import type { AskPeer } from '../bootstrap/replace/replace.js'
 import type { ServerConfig } from '../config/index.js'
 import type { ServerEnvironment } from '../environment.js'
 import { StartFailed } from '../start-failed.js'
-import { readRootPassword } from './password-file.js'
+import { rootPasswordReader } from './password-file.js'
 
 export type AdmissionRequest = quoratepeer.JoinMemberRequest | quoratepeer.ReplaceMemberRequest
 
@@ -60,12 +60,12 @@ export function rootProof(
 
 /** Wraps `ask`, so that a request to be added is repeated with a proof if the leader wants one. */
 export function withRootProof(
-  config: Pick<ServerConfig, 'bcryptCost' | 'flags'>,
-  env: Pick<ServerEnvironment, 'bcrypt'> & { readonly fs: Parameters<typeof readRootPassword>[0] },
+  config: Pick<ServerConfig, 'bcryptCost' | 'flags' | 'rootPassword'>,
+  env: Pick<ServerEnvironment, 'bcrypt'> & { readonly fs: Parameters<typeof rootPasswordReader>[1] },
   ask: AskPeer,
 ): AskPeer {
-  const path = config.flags['quorate-root-password-file']
-  if (path === '') return ask
+  const read = rootPasswordReader(config, env.fs)
+  if (read === undefined) return ask
   /** The last hash. A refused joiner asks every second. */
   let last: { readonly key: string; readonly hash: Promise<string> } | undefined
 
@@ -77,7 +77,7 @@ export function withRootProof(
     if (cost !== config.bcryptCost && (cost < COST_MIN || cost > COST_MAX))
       return new Error(`its hash is said to have the cost ${cost}; if so, start this member with --bcrypt-cost=${cost}`)
     // Read it each time, so that a corrected file needs no restart.
-    const file = await readRootPassword(env.fs, path).catch((error: StartFailed) => error)
+    const file = await read().catch((error: StartFailed) => error)
     if (file instanceof StartFailed) return new Error(errorText(file.fields['error']))
     const key = JSON.stringify([salt, file.password])
     if (last?.key !== key) {

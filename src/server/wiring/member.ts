@@ -26,6 +26,7 @@ import { BackupReports } from '../backup-reports.js'
 import { fetchMemberList } from '../bootstrap/existing-cluster.js'
 import { HistoryCheck } from '../bootstrap/history-check.js'
 import { DiskLost, LostDiskCheck } from '../bootstrap/lost-disk.js'
+import { rootPasswordReader } from '../auth/password-file.js'
 import { PeerAdmission } from '../auth/peer-admission.js'
 import { MEMBER_LIST_TIMEOUT_MS, otherPeerUrls } from '../bootstrap/replace/replace.js'
 import { type OpenData, snapshotLoader } from '../bootstrap/open-data.js'
@@ -260,7 +261,7 @@ export class MemberWiring {
       state: member.state,
       clusterId: member.clusterId,
       hasher: this.hasher,
-      mayEnableAuth: () => config.flags['quorate-root-password-file'] !== '' && !this.#owner.isServing,
+      mayEnableAuth: () => !this.#owner.isServing && rootPasswordReader(config, env.fs) !== undefined,
     })
     const queries = peerQueryService(member, resources.use(this.backups), admission.credentialsOf)
     env.peers?.answer(member.id, queries)
