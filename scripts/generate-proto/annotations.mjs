@@ -220,6 +220,35 @@ export const DEEPER = ['etcdserverpb.InternalRaftRequest', 'raftpb.Message']
 /** Records of members, whose strings may be any bytes: those of etcd before 3.7 do not check them. */
 export const ANY_TEXT = ['etcdserverpb.InternalRaftRequest', 'etcdserverpb.Request', 'authpb.User']
 
+/**
+ * The bound of each repeated field that a request can contain (src/proto/request-lists.ts). A field without one fails
+ * src/proto/request-lists.test.ts.
+ */
+export const REQUEST_LISTS = {
+  /** Any length, as in etcd. The items count against the memory limit before they are decoded. For unary calls only. */
+  counted: [
+    'etcdserverpb.TxnRequest.compare',
+    'etcdserverpb.TxnRequest.success',
+    'etcdserverpb.TxnRequest.failure',
+    'etcdserverpb.MemberAddRequest.peerURLs',
+    'etcdserverpb.MemberUpdateRequest.peerURLs',
+  ],
+  /** Enum values of which only the presence matters. */
+  set: ['etcdserverpb.WatchCreateRequest.filters'],
+  /** Lists that only members send, and that are short. */
+  peer: [
+    'quoratepeer.BackupNews.archives',
+    'quoratepeer.Beat.clean_ids',
+    'quoratepeer.Beat.linked_ids',
+    'quoratepeer.Hello.peer_urls',
+    'quoratepeer.JoinMemberRequest.peer_urls',
+    'quoratepeer.LeaseBatchRequest.ids',
+    'quoratepeer.RaftBatch.messages',
+    'quoratepeer.ReplaceMemberRequest.peer_urls',
+    'quoratepeer.Traces.requests',
+  ],
+}
+
 /** Names of nested types that are ambiguous without their parent. */
 export const TYPE_NAMES = { 'authpb.Permission.Type': 'PermissionType', 'snappb.snapshot': 'Snapshot' }
 

@@ -38,6 +38,8 @@ function emitImports(model, body) {
   if (types !== '') lines.push(`import type { ${types} } from '../../base/index.js'`)
   if (values !== '') lines.push(`import { ${values} } from '../../base/index.js'`)
   lines.push(`import { ${runtime}, type WireCodec, type Writer } from '../wire.js'`)
+  const lists = list(['addPeerItem', 'addToSet', 'decodedBytesOf']) + (uses('ItemTally') ? ', type ItemTally' : '')
+  if (lists !== '') lines.push(`import { ${lists} } from '../request-lists.js'`)
   const used = [
     ...model.messages.flatMap(({ fields }) =>
       fields.filter(({ kind }) => kind === 'message').map((field) => field.package),
@@ -72,7 +74,9 @@ function emitMessage(message, file) {
   )
   return [
     `${emitComment(message.comment)}export class ${name} {\n${declared.join('')}}\n`,
+    ...fields.filter(({ bound }) => bound === 'set').map(emitKnownValues),
     emitRead(message, file),
+    ...(message.isCounted ? [emitCount(message)] : []),
     emitWrite(message, file),
     emitCodec(message),
   ].join('\n')
@@ -175,6 +179,10 @@ function emitReadCases(field, fields, file) {
   const lines = (tag, ...statements) =>
     `      case ${tag}: {\n${statements.map((line) => `        ${line}\n`).join('')}        break\n      }\n`
   const target = `m.${field.name}`
+  const add = (item) => {
+    if (field.bound === 'set') return `addToSet(${target}, ${item}, ${knownValuesName(field)})`
+    return field.bound === 'peer' ? `addPeerItem(${target}, ${item})` : `${target}.push(${item})`
+  }
   if (field.repeated && field.kind === 'message') {
     const type = local(field, file)
     return lines(
@@ -182,17 +190,17 @@ function emitReadCases(field, fields, file) {
       'const stop = r.enter(end)',
       `const item = new ${type}()`,
       `${local(field, file, 'read')}(r, stop, item)`,
-      `${target}.push(item)`,
+      add('item'),
       'r.leave()',
     )
   }
   if (field.repeated) {
-    const unpacked = lines(single, `${target}.push(${readExpression(field, 'end')})`)
+    const unpacked = lines(single, add(readExpression(field, 'end')))
     if (wireType(field) !== 0) return unpacked
     const packed = lines(
       tagOf(field.number, 2),
       'const stop = r.stop(end)',
-      `while (r.pos < stop) ${target}.push(${readExpression(field, 'stop')})`,
+      `while (r.pos < stop) ${add(readExpression(field, 'stop'))}`,
     )
     return unpacked + packed
   }
@@ -210,6 +218,32 @@ function emitReadCases(field, fields, file) {
   }
   if (field.kind === 'raw') return lines(single, ...clear, `${target} = r.merged(${target}, end)`)
   return lines(single, ...clear, `${target} = ${readExpression(field, 'end')}`)
+}
+
+const knownValuesName = (field) => `KNOWN_${field.name}`.toUpperCase()
+
+const emitKnownValues = (field) => `const ${knownValuesName(field)} = Object.values(${field.enum})\n`
+
+function emitCount({ name, fields }) {
+  const cases = fields
+    .filter(({ bound, leadsToCounted }) => bound === 'counted' || leadsToCounted)
+    .map((field) => {
+      if (wireType(field) !== 2) throw new Error(`${field.full}: only messages, strings and bytes can be counted`)
+      const statements = [
+        ...(field.repeated ? ['tally.items++'] : []),
+        ...(field.leadsToCounted
+          ? [`count${field.message}(r, r.enter(end), tally)`, 'r.leave()']
+          : ['r.skip(tag, end)']),
+        'break',
+      ]
+      return `      case ${tagOf(field.number, 2)}:\n${statements.map((line) => `        ${line}\n`).join('')}`
+    })
+  return (
+    `/** Counts the items of lists up to \`end\`, without decoding them. */\n` +
+    `function count${name}(r: Reader, end: number, tally: ItemTally): void {\n` +
+    `  while (r.pos < end) {\n    const tag = r.tag(end)\n    switch (tag) {\n${cases.join('')}` +
+    `      default:\n        r.skip(tag, end)\n    }\n  }\n}\n`
+  )
 }
 
 function emitWrite(message, file) {
@@ -283,7 +317,11 @@ function condition(field, value) {
   }
 }
 
-function emitCodec({ name, fields, deeper, anyText }) {
+function emitCodec({ name, fields, deeper, anyText, isRequest, isCounted }) {
+  const weigh =
+    isRequest && isCounted
+      ? `  decodedBytes: (bytes, start, end) => decodedBytesOf(count${name}, bytes, start, end),\n`
+      : ''
   const depth = `DEPTH_MAX${deeper ? ' + DEPTH_MARGIN' : ''}${anyText ? ', true' : ''}`
   const encode =
     fields.length === 0
@@ -292,7 +330,7 @@ function emitCodec({ name, fields, deeper, anyText }) {
   return (
     `export const ${name}Codec: WireCodec<${name}> = {\n` +
     `  decode(bytes, start = 0, end = bytes.length) {\n    const message = new ${name}()\n` +
-    `    read${name}(new Reader(bytes, start, end, ${depth}), end, message)\n    return message\n  },\n${encode}}\n`
+    `    read${name}(new Reader(bytes, start, end, ${depth}), end, message)\n    return message\n  },\n${encode}${weigh}}\n`
   )
 }
 

@@ -89,7 +89,8 @@ function emitField(message, field) {
   if (field.repeated) parts.push('isList: true')
   if (field.wide) parts.push('isWide: true')
   if (field.oneof !== undefined) parts.push(`oneof: '${message.full}.${field.oneof}'`)
-  if (field.messageFull !== undefined) parts.push(`message: () => ${constant(field.package, field.message)}`)
+  if (field.messageFull !== undefined)
+    parts.push(`number: ${field.number}`, `message: () => ${constant(field.package, field.message)}`)
   if (field.kind === 'enum') parts.push(`values: ${field.enumPackage}.${field.enum}`)
   return `{ ${parts.join(', ')} }`
 }

@@ -26,6 +26,7 @@ export function loadModel(protoDirectory) {
   })
   annotations.checkAllUsed()
   for (const { messages } of packages) sortFields(messages)
+  markCounted(packages)
   return packages
 }
 
@@ -37,6 +38,7 @@ class Annotations {
   #always = this.#list(notes.ALWAYS_WRITTEN)
   #absent = this.#list(notes.MAYBE_ABSENT)
   #raw = this.#list(notes.RAW)
+  #bounds = this.#invert(notes.REQUEST_LISTS)
 
   #list(names) {
     for (const name of names) this.#unused.add(name)
@@ -61,6 +63,7 @@ class Annotations {
   always = (name) => this.#use(name, this.#always.has(name))
   maybeAbsent = (name) => this.#use(name, this.#absent.has(name))
   raw = (name) => this.#use(name, this.#raw.has(name))
+  bound = (name) => (this.#use(name, this.#bounds.has(name)) ? this.#bounds.get(name) : undefined)
 
   checkAllUsed() {
     if (this.#unused.size > 0) throw new Error(`annotations of unknown fields: ${[...this.#unused].join(', ')}`)
@@ -106,6 +109,7 @@ function fieldOf(field, strict, annotations) {
     number: field.id,
     comment: field.comment,
     repeated: field.repeated,
+    bound: annotations.bound(full),
     packed: field.packed === true,
     oneof: field.partOf === null ? undefined : field.partOf.name,
     always: annotations.always(full),
@@ -168,4 +172,27 @@ function methodKind(method) {
 
 function sortFields(messages) {
   for (const message of messages) message.fields.sort((a, b) => a.number - b.number)
+}
+
+/**
+ * Sets `isCounted` in the messages of requests that contain lists with the bound `counted`, and `leadsToCounted` in the
+ * fields through which they contain them.
+ */
+function markCounted(packages) {
+  const all = new Map(packages.flatMap(({ messages }) => messages.map((message) => [message.full, message])))
+  const within = (names) => {
+    const found = new Set(names)
+    for (const name of found) {
+      for (const { kind, messageFull } of all.get(name).fields) if (kind === 'message') found.add(messageFull)
+    }
+    return [...found].map((name) => all.get(name))
+  }
+  const hasCounted = (name) => within([name]).some(({ fields }) => fields.some(({ bound }) => bound === 'counted'))
+  const methods = packages.flatMap(({ services }) => services.flatMap((service) => service.methods))
+  const requests = methods.map(({ requestFull }) => requestFull)
+  for (const message of within(requests)) {
+    message.isRequest = requests.includes(message.full)
+    message.isCounted = hasCounted(message.full)
+    for (const field of message.fields) field.leadsToCounted = field.kind === 'message' && hasCounted(field.messageFull)
+  }
 }

@@ -82,9 +82,9 @@ export interface MemberApi {
 
   /**
    * Reports whether the quota has room for `request`; checked before anything else. If not, the caller calls
-   * `raiseNoSpace` and then answers with `errors.noSpace`.
+   * `raiseNoSpace` and then answers with `errors.noSpace`. `costBytes` replaces the cost of `request`.
    */
-  hasRoomFor(request: etcdserverpb.InternalRaftRequest): boolean
+  hasRoomFor(request: etcdserverpb.InternalRaftRequest, costBytes?: number): boolean
   /** Calls back when this member's NOSPACE alarm is active or could not be raised. */
   raiseNoSpace(done: () => void): void
   /**

@@ -28,6 +28,7 @@ export * from './lazy-response.js'
 export * from './watch-response.js'
 export { isLegacyRequest } from './legacy-request.js'
 export { DEPTH_MARGIN, DEPTH_MAX, MalformedMessage, Reader, Writer, messageOf } from './wire.js'
+export { ITEM_BYTES } from './request-lists.js'
 export * from './error-catalogue.js'
 export {
   type AccessVisitor,

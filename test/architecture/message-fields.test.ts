@@ -26,12 +26,13 @@ const LISTED_BY_HAND: readonly (readonly [Message: new () => object, fieldCount:
     [pb.PutResponse, 2, ['proto/lazy-response.ts', W_FIELDS]],
     [pb.DeleteRangeRequest, 3, ['proto/requests/text.ts']],
     [pb.DeleteRangeResponse, 3, ['proto/lazy-response.ts', W_FIELDS, 'tools/cli/etcdctl/print/protobuf.ts']],
-    [pb.TxnRequest, 3, ['proto/requests/deep-txn.ts', 'proto/requests/text.ts']],
+    [pb.TxnRequest, 3, ['api/grpc/txn-screen.ts', 'proto/requests/deep-txn.ts', 'proto/requests/text.ts']],
     [pb.TxnResponse, 3, ['proto/lazy-response.ts', W_FIELDS]],
     [
       pb.RequestOp,
       4,
       [
+        'api/grpc/txn-screen.ts',
         'proto/requests/deep-txn.ts',
         'proto/requests/text.ts',
         'proto/requests/kinds.ts',

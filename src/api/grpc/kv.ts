@@ -25,8 +25,10 @@
 import { type Caller, type Service, type Status, type UnaryCall, streamMethod, unaryMethod } from '../../env/index.js'
 import type { MemberApi, ApplyOutcome, ProposalWaiter } from '../../member/index.js'
 import { etcdserverpb, isReadOnly, isSerializable, lazyCodec } from '../../proto/index.js'
+import { errors } from './error-catalogue.js'
 import { ProposalResponder, ReadCall, failForSpace } from './responses.js'
 import { RangeStream, type RangeStreamOptions } from './range-stream.js'
+import { TxnScreen } from './txn-screen.js'
 import { checkDeleteRange, checkPut, checkRange, checkTxn } from './validate.js'
 
 export interface KvOptions extends RangeStreamOptions {
@@ -39,6 +41,7 @@ const { methods } = KVService
 
 export function kvService(options: KvOptions): Service {
   const { member } = options
+  const screen = new TxnScreen(options)
   return {
     name: KVService.name,
     methods: [
@@ -65,8 +68,9 @@ export function kvService(options: KvOptions): Service {
       }),
       unaryMethod({
         ...methods.txn,
+        request: screen.codec,
         response: lazyCodec(methods.txn.response),
-        handle: (request, call, caller) => txn(options, request, call, caller),
+        handle: (request, call, caller) => txn(options, screen, request, call, caller),
       }),
       unaryMethod({ ...methods.compact, handle: (request, call, caller) => compact(member, request, call, caller) }),
     ],
@@ -122,14 +126,19 @@ function deleteRange(
 /** Proposes the transaction, unless both branches hold only ranges: then it is served like a Range, without the log. */
 function txn(
   { member, txnOpsMax }: KvOptions,
+  screen: TxnScreen,
   request: etcdserverpb.TxnRequest,
   call: UnaryCall<etcdserverpb.TxnResponse>,
   caller: Caller,
 ): void {
   const proposal = new InternalRaftRequest()
   proposal.txn = request
-  if (!member.hasRoomFor(proposal)) return failForSpace(member, call)
-  const refusal = checkTxn(request, txnOpsMax)
+  const refused = screen.refusedAs(request)
+  if (!member.hasRoomFor(proposal, refused?.costBytes)) return failForSpace(member, call)
+  // etcd checks the token after the validation, but before the size.
+  if (refused?.refusal === errors.requestTooLarge && caller.kind === 'unknown')
+    return call.fail(errors.invalidAuthToken)
+  const refusal = refused?.refusal ?? checkTxn(request, txnOpsMax)
   if (refusal !== undefined) return call.fail(refusal)
   if (!isReadOnly(request)) return member.propose(proposal, caller, new ProposalResponder(member, call))
   new ReadTxnCall(member, request, call, caller).start(isSerializable(request), highestRevisionOf(request))

@@ -1,7 +1,7 @@
 // One JSON call: parses requests from the received text and converts them to gRPC messages. From there they take the
 // same path as requests of gRPC clients.
 
-import { CallFailed } from '../invoker/index.js'
+import { CallFailed, type LargeRequest } from '../invoker/index.js'
 import { type MemoryAllowance, Code, type Status } from '../../env/index.js'
 import { EMPTY_OBJECT, JsonReader, JsonRefused, type JsonValue } from '../../proto/json/index.js'
 import { failureJson } from './failures.js'
@@ -27,7 +27,8 @@ export interface CallSetup extends Omit<InvocationSetup, 'onBlocked'> {
   readonly source: { pause(): unknown; resume(): unknown }
 }
 
-export class JsonCall {
+export class JsonCall implements LargeRequest {
+  readonly isReceived = true
   readonly #setup: CallSetup
   readonly #reader: JsonReader
   /** Maximum size of one request in JSON. */
@@ -37,6 +38,10 @@ export class JsonCall {
   /** The service call. With a single request it starts only when that request is complete. */
   #invocation: Invocation | undefined
   #partialBytes = 0
+  /** Set once the call has asked `Invoker.decodedRequests` for memory. */
+  #hasLongLists = false
+  /** The encoded request, while it waits for that memory. */
+  #waiting: Uint8Array | undefined
   /** Set while the client reads no responses. */
   #isBlocked = false
   /** Set at the end of the client's input. */
@@ -89,14 +94,28 @@ export class JsonCall {
     if (!this.#isBlocked) this.#setup.source.resume()
   }
 
-  /** Called when the client has disconnected. Idempotent. */
+  onReserved(): void {
+    this.#setup.invoker.slices.soon(() => {
+      const bytes = this.#waiting
+      this.#waiting = undefined
+      try {
+        if (bytes !== undefined) this.#pass(bytes)
+      } catch (error) {
+        this.#refuseFor(error)
+      }
+    })
+  }
+
+  /** Called when the response is complete, or the client has disconnected. Idempotent. */
   cancel(): void {
+    this.#release()
     this.#dropRequests()
     this.#invocation?.cancel()
   }
 
   /** Ends the call and sends the reason to the client. */
   refuse(status: Status): void {
+    this.#release()
     this.#dropRequests()
     if (this.#invocation !== undefined) return this.#invocation.cut('shutdown', status)
     const { invoker, endpoint, options, sink, errorForm } = this.#setup
@@ -106,6 +125,8 @@ export class JsonCall {
 
   #invoke(): Invocation {
     const onBlocked = (): void => {
+      // A client that reads no response must not keep others' requests waiting.
+      this.#release()
       this.#isBlocked = true
       this.#setup.source.pause()
     }
@@ -126,17 +147,36 @@ export class JsonCall {
         }
       }
     } catch (error) {
-      const { invoker, options } = this.#setup
-      this.refuse(invalidRequestStatus(error) ?? invoker.edge.contain(error, options.origin.peer))
+      this.#refuseFor(error)
     }
   }
 
+  #refuseFor(error: unknown): void {
+    const { invoker, options } = this.#setup
+    this.refuse(invalidRequestStatus(error) ?? invoker.edge.contain(error, options.origin.peer))
+  }
+
   #take(value: JsonValue): void {
-    const { endpoint, receiveBytesMax, route } = this.#setup
-    const { request } = endpoint.method
-    const bytes = request.encode(route.request.fromJson(value))
+    const { endpoint, invoker, receiveBytesMax, route } = this.#setup
+    const bytes = route.request.fromJson(value)
     if (bytes.length > receiveBytesMax) throw tooLarge(bytes.length, receiveBytesMax)
-    const message = request.decode(bytes, 0, bytes.length)
+    const decodedBytes = endpoint.method.request.decodedBytes?.(bytes, 0, bytes.length) ?? 0
+    this.#hasLongLists = decodedBytes > 0
+    if (!this.#hasLongLists || invoker.decodedRequests.reserve(this, decodedBytes)) return this.#pass(bytes)
+    this.#waiting = bytes
+    this.#dropRequests()
+  }
+
+  #release(): void {
+    if (!this.#hasLongLists) return
+    this.#hasLongLists = false
+    this.#waiting = undefined
+    this.#setup.invoker.decodedRequests.release(this)
+  }
+
+  /** Decodes a request, and passes it to the service. */
+  #pass(bytes: Uint8Array): void {
+    const message = this.#setup.endpoint.method.request.decode(bytes, 0, bytes.length)
     if (this.#isSingle) this.#dropRequests()
     this.#invocation ??= this.#invoke()
     this.#invocation.request(message, bytes.length)
@@ -164,7 +204,9 @@ export class JsonCall {
   #countUnread(): void {
     const { budget } = this.#setup
     // The reader keeps at most one request, however much white space arrived with it.
-    const sizeBytes = this.#isFull ? 0 : Math.min(this.#reader.unreadBytes, this.#valueBytesMax)
+    const sizeBytes = this.#isFull
+      ? (this.#waiting?.length ?? 0)
+      : Math.min(this.#reader.unreadBytes, this.#valueBytesMax)
     const addedBytes = sizeBytes - this.#partialBytes
     this.#partialBytes = sizeBytes
     budget.partialBytes += addedBytes

@@ -3,6 +3,7 @@
 import type { ClusterId, LeaseId, MemberId } from '../../base/index.js'
 import { EMPTY_BYTES, NO_CLUSTER, NO_LEASE, NO_MEMBER } from '../../base/index.js'
 import { DEPTH_MARGIN, DEPTH_MAX, Reader, scratch, type WireCodec, type Writer } from '../wire.js'
+import { addToSet, decodedBytesOf, type ItemTally } from '../request-lists.js'
 import * as authpb from './authpb.js'
 import * as membershippb from './membershippb.js'
 
@@ -1518,6 +1519,21 @@ export function readRequestOp(r: Reader, end: number, m: RequestOp): void {
   }
 }
 
+/** Counts the items of lists up to `end`, without decoding them. */
+function countRequestOp(r: Reader, end: number, tally: ItemTally): void {
+  while (r.pos < end) {
+    const tag = r.tag(end)
+    switch (tag) {
+      case 34:
+        countTxnRequest(r, r.enter(end), tally)
+        r.leave()
+        break
+      default:
+        r.skip(tag, end)
+    }
+  }
+}
+
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeRequestOp(w: Writer, m: RequestOp): void {
   if (m.requestTxn !== undefined) {
@@ -1830,6 +1846,31 @@ export function readTxnRequest(r: Reader, end: number, m: TxnRequest): void {
   }
 }
 
+/** Counts the items of lists up to `end`, without decoding them. */
+function countTxnRequest(r: Reader, end: number, tally: ItemTally): void {
+  while (r.pos < end) {
+    const tag = r.tag(end)
+    switch (tag) {
+      case 10:
+        tally.items++
+        r.skip(tag, end)
+        break
+      case 18:
+        tally.items++
+        countRequestOp(r, r.enter(end), tally)
+        r.leave()
+        break
+      case 26:
+        tally.items++
+        countRequestOp(r, r.enter(end), tally)
+        r.leave()
+        break
+      default:
+        r.skip(tag, end)
+    }
+  }
+}
+
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeTxnRequest(w: Writer, m: TxnRequest): void {
   for (let i = m.failure.length - 1; i >= 0; i--) {
@@ -1863,6 +1904,7 @@ export const TxnRequestCodec: WireCodec<TxnRequest> = {
     writeTxnRequest(scratch, message)
     return scratch.take()
   },
+  decodedBytes: (bytes, start, end) => decodedBytesOf(countTxnRequest, bytes, start, end),
 }
 
 export class TxnResponse {
@@ -2396,6 +2438,8 @@ export class WatchCreateRequest {
   fragment: boolean = false
 }
 
+const KNOWN_FILTERS = Object.values(FilterType)
+
 /** Merges the fields up to `end` into `m`. */
 export function readWatchCreateRequest(r: Reader, end: number, m: WatchCreateRequest): void {
   while (r.pos < end) {
@@ -2418,12 +2462,12 @@ export function readWatchCreateRequest(r: Reader, end: number, m: WatchCreateReq
         break
       }
       case 40: {
-        m.filters.push(r.int32(end))
+        addToSet(m.filters, r.int32(end), KNOWN_FILTERS)
         break
       }
       case 42: {
         const stop = r.stop(end)
-        while (r.pos < stop) m.filters.push(r.int32(stop))
+        while (r.pos < stop) addToSet(m.filters, r.int32(stop), KNOWN_FILTERS)
         break
       }
       case 48: {
@@ -3463,6 +3507,21 @@ export function readMemberAddRequest(r: Reader, end: number, m: MemberAddRequest
   }
 }
 
+/** Counts the items of lists up to `end`, without decoding them. */
+function countMemberAddRequest(r: Reader, end: number, tally: ItemTally): void {
+  while (r.pos < end) {
+    const tag = r.tag(end)
+    switch (tag) {
+      case 10:
+        tally.items++
+        r.skip(tag, end)
+        break
+      default:
+        r.skip(tag, end)
+    }
+  }
+}
+
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeMemberAddRequest(w: Writer, m: MemberAddRequest): void {
   if (m.isLearner) {
@@ -3486,6 +3545,7 @@ export const MemberAddRequestCodec: WireCodec<MemberAddRequest> = {
     writeMemberAddRequest(scratch, message)
     return scratch.take()
   },
+  decodedBytes: (bytes, start, end) => decodedBytesOf(countMemberAddRequest, bytes, start, end),
 }
 
 export class MemberAddResponse {
@@ -3684,6 +3744,21 @@ export function readMemberUpdateRequest(r: Reader, end: number, m: MemberUpdateR
   }
 }
 
+/** Counts the items of lists up to `end`, without decoding them. */
+function countMemberUpdateRequest(r: Reader, end: number, tally: ItemTally): void {
+  while (r.pos < end) {
+    const tag = r.tag(end)
+    switch (tag) {
+      case 18:
+        tally.items++
+        r.skip(tag, end)
+        break
+      default:
+        r.skip(tag, end)
+    }
+  }
+}
+
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeMemberUpdateRequest(w: Writer, m: MemberUpdateRequest): void {
   for (let i = m.peerUrls.length - 1; i >= 0; i--) {
@@ -3707,6 +3782,7 @@ export const MemberUpdateRequestCodec: WireCodec<MemberUpdateRequest> = {
     writeMemberUpdateRequest(scratch, message)
     return scratch.take()
   },
+  decodedBytes: (bytes, start, end) => decodedBytesOf(countMemberUpdateRequest, bytes, start, end),
 }
 
 export class MemberUpdateResponse {

@@ -21,8 +21,8 @@ const mvccpbKeyValue: JsonMessage<mvccpb.KeyValue> = new JsonMessage(mvccpb.KeyV
 
 const mvccpbEvent: JsonMessage<mvccpb.Event> = new JsonMessage(mvccpb.Event, mvccpb.EventCodec, [
   { name: 'type', protoName: 'type', kind: 'enum', values: mvccpb.EventType },
-  { name: 'kv', protoName: 'kv', kind: 'raw', message: () => mvccpbKeyValue },
-  { name: 'prevKv', protoName: 'prev_kv', kind: 'raw', jsonName: 'prevKv', message: () => mvccpbKeyValue },
+  { name: 'kv', protoName: 'kv', kind: 'raw', number: 2, message: () => mvccpbKeyValue },
+  { name: 'prevKv', protoName: 'prev_kv', kind: 'raw', jsonName: 'prevKv', number: 3, message: () => mvccpbKeyValue },
 ])
 
 const authpbUserAddOptions: JsonMessage<authpb.UserAddOptions> = new JsonMessage(authpb.UserAddOptions, authpb.UserAddOptionsCodec, [
@@ -59,8 +59,8 @@ const etcdserverpbRangeRequest: JsonMessage<etcdserverpb.RangeRequest> = new Jso
 ])
 
 const etcdserverpbRangeResponse: JsonMessage<etcdserverpb.RangeResponse> = new JsonMessage(etcdserverpb.RangeResponse, etcdserverpb.RangeResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
-  { name: 'kvs', protoName: 'kvs', kind: 'raw', isList: true, message: () => mvccpbKeyValue },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
+  { name: 'kvs', protoName: 'kvs', kind: 'raw', isList: true, number: 2, message: () => mvccpbKeyValue },
   { name: 'more', protoName: 'more', kind: 'bool' },
   { name: 'count', protoName: 'count', kind: 'int64' },
 ])
@@ -75,8 +75,8 @@ const etcdserverpbPutRequest: JsonMessage<etcdserverpb.PutRequest> = new JsonMes
 ])
 
 const etcdserverpbPutResponse: JsonMessage<etcdserverpb.PutResponse> = new JsonMessage(etcdserverpb.PutResponse, etcdserverpb.PutResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
-  { name: 'prevKv', protoName: 'prev_kv', kind: 'raw', jsonName: 'prevKv', message: () => mvccpbKeyValue },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
+  { name: 'prevKv', protoName: 'prev_kv', kind: 'raw', jsonName: 'prevKv', number: 2, message: () => mvccpbKeyValue },
 ])
 
 const etcdserverpbDeleteRangeRequest: JsonMessage<etcdserverpb.DeleteRangeRequest> = new JsonMessage(etcdserverpb.DeleteRangeRequest, etcdserverpb.DeleteRangeRequestCodec, [
@@ -86,23 +86,23 @@ const etcdserverpbDeleteRangeRequest: JsonMessage<etcdserverpb.DeleteRangeReques
 ])
 
 const etcdserverpbDeleteRangeResponse: JsonMessage<etcdserverpb.DeleteRangeResponse> = new JsonMessage(etcdserverpb.DeleteRangeResponse, etcdserverpb.DeleteRangeResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
   { name: 'deleted', protoName: 'deleted', kind: 'int64' },
-  { name: 'prevKvs', protoName: 'prev_kvs', kind: 'raw', jsonName: 'prevKvs', isList: true, message: () => mvccpbKeyValue },
+  { name: 'prevKvs', protoName: 'prev_kvs', kind: 'raw', jsonName: 'prevKvs', isList: true, number: 3, message: () => mvccpbKeyValue },
 ])
 
 const etcdserverpbRequestOp: JsonMessage<etcdserverpb.RequestOp> = new JsonMessage(etcdserverpb.RequestOp, etcdserverpb.RequestOpCodec, [
-  { name: 'requestRange', protoName: 'request_range', kind: 'message', jsonName: 'requestRange', oneof: 'etcdserverpb.RequestOp.request', message: () => etcdserverpbRangeRequest },
-  { name: 'requestPut', protoName: 'request_put', kind: 'message', jsonName: 'requestPut', oneof: 'etcdserverpb.RequestOp.request', message: () => etcdserverpbPutRequest },
-  { name: 'requestDeleteRange', protoName: 'request_delete_range', kind: 'message', jsonName: 'requestDeleteRange', oneof: 'etcdserverpb.RequestOp.request', message: () => etcdserverpbDeleteRangeRequest },
-  { name: 'requestTxn', protoName: 'request_txn', kind: 'message', jsonName: 'requestTxn', oneof: 'etcdserverpb.RequestOp.request', message: () => etcdserverpbTxnRequest },
+  { name: 'requestRange', protoName: 'request_range', kind: 'message', jsonName: 'requestRange', oneof: 'etcdserverpb.RequestOp.request', number: 1, message: () => etcdserverpbRangeRequest },
+  { name: 'requestPut', protoName: 'request_put', kind: 'message', jsonName: 'requestPut', oneof: 'etcdserverpb.RequestOp.request', number: 2, message: () => etcdserverpbPutRequest },
+  { name: 'requestDeleteRange', protoName: 'request_delete_range', kind: 'message', jsonName: 'requestDeleteRange', oneof: 'etcdserverpb.RequestOp.request', number: 3, message: () => etcdserverpbDeleteRangeRequest },
+  { name: 'requestTxn', protoName: 'request_txn', kind: 'message', jsonName: 'requestTxn', oneof: 'etcdserverpb.RequestOp.request', number: 4, message: () => etcdserverpbTxnRequest },
 ])
 
 const etcdserverpbResponseOp: JsonMessage<etcdserverpb.ResponseOp> = new JsonMessage(etcdserverpb.ResponseOp, etcdserverpb.ResponseOpCodec, [
-  { name: 'responseRange', protoName: 'response_range', kind: 'message', jsonName: 'responseRange', oneof: 'etcdserverpb.ResponseOp.response', message: () => etcdserverpbRangeResponse },
-  { name: 'responsePut', protoName: 'response_put', kind: 'message', jsonName: 'responsePut', oneof: 'etcdserverpb.ResponseOp.response', message: () => etcdserverpbPutResponse },
-  { name: 'responseDeleteRange', protoName: 'response_delete_range', kind: 'message', jsonName: 'responseDeleteRange', oneof: 'etcdserverpb.ResponseOp.response', message: () => etcdserverpbDeleteRangeResponse },
-  { name: 'responseTxn', protoName: 'response_txn', kind: 'message', jsonName: 'responseTxn', oneof: 'etcdserverpb.ResponseOp.response', message: () => etcdserverpbTxnResponse },
+  { name: 'responseRange', protoName: 'response_range', kind: 'message', jsonName: 'responseRange', oneof: 'etcdserverpb.ResponseOp.response', number: 1, message: () => etcdserverpbRangeResponse },
+  { name: 'responsePut', protoName: 'response_put', kind: 'message', jsonName: 'responsePut', oneof: 'etcdserverpb.ResponseOp.response', number: 2, message: () => etcdserverpbPutResponse },
+  { name: 'responseDeleteRange', protoName: 'response_delete_range', kind: 'message', jsonName: 'responseDeleteRange', oneof: 'etcdserverpb.ResponseOp.response', number: 3, message: () => etcdserverpbDeleteRangeResponse },
+  { name: 'responseTxn', protoName: 'response_txn', kind: 'message', jsonName: 'responseTxn', oneof: 'etcdserverpb.ResponseOp.response', number: 4, message: () => etcdserverpbTxnResponse },
 ])
 
 const etcdserverpbCompare: JsonMessage<etcdserverpb.Compare> = new JsonMessage(etcdserverpb.Compare, etcdserverpb.CompareCodec, [
@@ -118,15 +118,15 @@ const etcdserverpbCompare: JsonMessage<etcdserverpb.Compare> = new JsonMessage(e
 ])
 
 const etcdserverpbTxnRequest: JsonMessage<etcdserverpb.TxnRequest> = new JsonMessage(etcdserverpb.TxnRequest, etcdserverpb.TxnRequestCodec, [
-  { name: 'compare', protoName: 'compare', kind: 'message', isList: true, message: () => etcdserverpbCompare },
-  { name: 'success', protoName: 'success', kind: 'message', isList: true, message: () => etcdserverpbRequestOp },
-  { name: 'failure', protoName: 'failure', kind: 'message', isList: true, message: () => etcdserverpbRequestOp },
+  { name: 'compare', protoName: 'compare', kind: 'message', isList: true, number: 1, message: () => etcdserverpbCompare },
+  { name: 'success', protoName: 'success', kind: 'message', isList: true, number: 2, message: () => etcdserverpbRequestOp },
+  { name: 'failure', protoName: 'failure', kind: 'message', isList: true, number: 3, message: () => etcdserverpbRequestOp },
 ])
 
 const etcdserverpbTxnResponse: JsonMessage<etcdserverpb.TxnResponse> = new JsonMessage(etcdserverpb.TxnResponse, etcdserverpb.TxnResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
   { name: 'succeeded', protoName: 'succeeded', kind: 'bool' },
-  { name: 'responses', protoName: 'responses', kind: 'message', isList: true, message: () => etcdserverpbResponseOp },
+  { name: 'responses', protoName: 'responses', kind: 'message', isList: true, number: 3, message: () => etcdserverpbResponseOp },
 ])
 
 const etcdserverpbCompactionRequest: JsonMessage<etcdserverpb.CompactionRequest> = new JsonMessage(etcdserverpb.CompactionRequest, etcdserverpb.CompactionRequestCodec, [
@@ -135,7 +135,7 @@ const etcdserverpbCompactionRequest: JsonMessage<etcdserverpb.CompactionRequest>
 ])
 
 const etcdserverpbCompactionResponse: JsonMessage<etcdserverpb.CompactionResponse> = new JsonMessage(etcdserverpb.CompactionResponse, etcdserverpb.CompactionResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
 ])
 
 const etcdserverpbHashRequest: JsonMessage<etcdserverpb.HashRequest> = new JsonMessage(etcdserverpb.HashRequest, etcdserverpb.HashRequestCodec, [])
@@ -145,30 +145,30 @@ const etcdserverpbHashKVRequest: JsonMessage<etcdserverpb.HashKVRequest> = new J
 ])
 
 const etcdserverpbHashKVResponse: JsonMessage<etcdserverpb.HashKVResponse> = new JsonMessage(etcdserverpb.HashKVResponse, etcdserverpb.HashKVResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
   { name: 'hash', protoName: 'hash', kind: 'uint32' },
   { name: 'compactRevision', protoName: 'compact_revision', kind: 'int64', jsonName: 'compactRevision' },
   { name: 'hashRevision', protoName: 'hash_revision', kind: 'int64', jsonName: 'hashRevision' },
 ])
 
 const etcdserverpbHashResponse: JsonMessage<etcdserverpb.HashResponse> = new JsonMessage(etcdserverpb.HashResponse, etcdserverpb.HashResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
   { name: 'hash', protoName: 'hash', kind: 'uint32' },
 ])
 
 const etcdserverpbSnapshotRequest: JsonMessage<etcdserverpb.SnapshotRequest> = new JsonMessage(etcdserverpb.SnapshotRequest, etcdserverpb.SnapshotRequestCodec, [])
 
 const etcdserverpbSnapshotResponse: JsonMessage<etcdserverpb.SnapshotResponse> = new JsonMessage(etcdserverpb.SnapshotResponse, etcdserverpb.SnapshotResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
   { name: 'remainingBytes', protoName: 'remaining_bytes', kind: 'uint64', jsonName: 'remainingBytes' },
   { name: 'blob', protoName: 'blob', kind: 'bytes' },
   { name: 'version', protoName: 'version', kind: 'string' },
 ])
 
 const etcdserverpbWatchRequest: JsonMessage<etcdserverpb.WatchRequest> = new JsonMessage(etcdserverpb.WatchRequest, etcdserverpb.WatchRequestCodec, [
-  { name: 'createRequest', protoName: 'create_request', kind: 'message', jsonName: 'createRequest', oneof: 'etcdserverpb.WatchRequest.request_union', message: () => etcdserverpbWatchCreateRequest },
-  { name: 'cancelRequest', protoName: 'cancel_request', kind: 'message', jsonName: 'cancelRequest', oneof: 'etcdserverpb.WatchRequest.request_union', message: () => etcdserverpbWatchCancelRequest },
-  { name: 'progressRequest', protoName: 'progress_request', kind: 'message', jsonName: 'progressRequest', oneof: 'etcdserverpb.WatchRequest.request_union', message: () => etcdserverpbWatchProgressRequest },
+  { name: 'createRequest', protoName: 'create_request', kind: 'message', jsonName: 'createRequest', oneof: 'etcdserverpb.WatchRequest.request_union', number: 1, message: () => etcdserverpbWatchCreateRequest },
+  { name: 'cancelRequest', protoName: 'cancel_request', kind: 'message', jsonName: 'cancelRequest', oneof: 'etcdserverpb.WatchRequest.request_union', number: 2, message: () => etcdserverpbWatchCancelRequest },
+  { name: 'progressRequest', protoName: 'progress_request', kind: 'message', jsonName: 'progressRequest', oneof: 'etcdserverpb.WatchRequest.request_union', number: 3, message: () => etcdserverpbWatchProgressRequest },
 ])
 
 const etcdserverpbWatchCreateRequest: JsonMessage<etcdserverpb.WatchCreateRequest> = new JsonMessage(etcdserverpb.WatchCreateRequest, etcdserverpb.WatchCreateRequestCodec, [
@@ -189,14 +189,14 @@ const etcdserverpbWatchCancelRequest: JsonMessage<etcdserverpb.WatchCancelReques
 const etcdserverpbWatchProgressRequest: JsonMessage<etcdserverpb.WatchProgressRequest> = new JsonMessage(etcdserverpb.WatchProgressRequest, etcdserverpb.WatchProgressRequestCodec, [])
 
 const etcdserverpbWatchResponse: JsonMessage<etcdserverpb.WatchResponse> = new JsonMessage(etcdserverpb.WatchResponse, etcdserverpb.WatchResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
   { name: 'watchId', protoName: 'watch_id', kind: 'int64', jsonName: 'watchId', isWide: true },
   { name: 'created', protoName: 'created', kind: 'bool' },
   { name: 'canceled', protoName: 'canceled', kind: 'bool' },
   { name: 'compactRevision', protoName: 'compact_revision', kind: 'int64', jsonName: 'compactRevision' },
   { name: 'cancelReason', protoName: 'cancel_reason', kind: 'string', jsonName: 'cancelReason' },
   { name: 'fragment', protoName: 'fragment', kind: 'bool' },
-  { name: 'events', protoName: 'events', kind: 'raw', isList: true, message: () => mvccpbEvent },
+  { name: 'events', protoName: 'events', kind: 'raw', isList: true, number: 11, message: () => mvccpbEvent },
 ])
 
 const etcdserverpbLeaseGrantRequest: JsonMessage<etcdserverpb.LeaseGrantRequest> = new JsonMessage(etcdserverpb.LeaseGrantRequest, etcdserverpb.LeaseGrantRequestCodec, [
@@ -205,7 +205,7 @@ const etcdserverpbLeaseGrantRequest: JsonMessage<etcdserverpb.LeaseGrantRequest>
 ])
 
 const etcdserverpbLeaseGrantResponse: JsonMessage<etcdserverpb.LeaseGrantResponse> = new JsonMessage(etcdserverpb.LeaseGrantResponse, etcdserverpb.LeaseGrantResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
   { name: 'id', protoName: 'ID', kind: 'int64', isWide: true },
   { name: 'ttl', protoName: 'TTL', kind: 'int64' },
   { name: 'error', protoName: 'error', kind: 'string' },
@@ -216,7 +216,7 @@ const etcdserverpbLeaseRevokeRequest: JsonMessage<etcdserverpb.LeaseRevokeReques
 ])
 
 const etcdserverpbLeaseRevokeResponse: JsonMessage<etcdserverpb.LeaseRevokeResponse> = new JsonMessage(etcdserverpb.LeaseRevokeResponse, etcdserverpb.LeaseRevokeResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
 ])
 
 const etcdserverpbLeaseKeepAliveRequest: JsonMessage<etcdserverpb.LeaseKeepAliveRequest> = new JsonMessage(etcdserverpb.LeaseKeepAliveRequest, etcdserverpb.LeaseKeepAliveRequestCodec, [
@@ -224,7 +224,7 @@ const etcdserverpbLeaseKeepAliveRequest: JsonMessage<etcdserverpb.LeaseKeepAlive
 ])
 
 const etcdserverpbLeaseKeepAliveResponse: JsonMessage<etcdserverpb.LeaseKeepAliveResponse> = new JsonMessage(etcdserverpb.LeaseKeepAliveResponse, etcdserverpb.LeaseKeepAliveResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
   { name: 'id', protoName: 'ID', kind: 'int64', isWide: true },
   { name: 'ttl', protoName: 'TTL', kind: 'int64' },
 ])
@@ -235,7 +235,7 @@ const etcdserverpbLeaseTimeToLiveRequest: JsonMessage<etcdserverpb.LeaseTimeToLi
 ])
 
 const etcdserverpbLeaseTimeToLiveResponse: JsonMessage<etcdserverpb.LeaseTimeToLiveResponse> = new JsonMessage(etcdserverpb.LeaseTimeToLiveResponse, etcdserverpb.LeaseTimeToLiveResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
   { name: 'id', protoName: 'ID', kind: 'int64', isWide: true },
   { name: 'ttl', protoName: 'TTL', kind: 'int64' },
   { name: 'grantedTtl', protoName: 'grantedTTL', kind: 'int64' },
@@ -249,8 +249,8 @@ const etcdserverpbLeaseStatus: JsonMessage<etcdserverpb.LeaseStatus> = new JsonM
 ])
 
 const etcdserverpbLeaseLeasesResponse: JsonMessage<etcdserverpb.LeaseLeasesResponse> = new JsonMessage(etcdserverpb.LeaseLeasesResponse, etcdserverpb.LeaseLeasesResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
-  { name: 'leases', protoName: 'leases', kind: 'message', isList: true, message: () => etcdserverpbLeaseStatus },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
+  { name: 'leases', protoName: 'leases', kind: 'message', isList: true, number: 2, message: () => etcdserverpbLeaseStatus },
 ])
 
 const etcdserverpbMember: JsonMessage<etcdserverpb.Member> = new JsonMessage(etcdserverpb.Member, etcdserverpb.MemberCodec, [
@@ -267,9 +267,9 @@ const etcdserverpbMemberAddRequest: JsonMessage<etcdserverpb.MemberAddRequest> =
 ])
 
 const etcdserverpbMemberAddResponse: JsonMessage<etcdserverpb.MemberAddResponse> = new JsonMessage(etcdserverpb.MemberAddResponse, etcdserverpb.MemberAddResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
-  { name: 'member', protoName: 'member', kind: 'message', message: () => etcdserverpbMember },
-  { name: 'members', protoName: 'members', kind: 'message', isList: true, message: () => etcdserverpbMember },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
+  { name: 'member', protoName: 'member', kind: 'message', number: 2, message: () => etcdserverpbMember },
+  { name: 'members', protoName: 'members', kind: 'message', isList: true, number: 3, message: () => etcdserverpbMember },
 ])
 
 const etcdserverpbMemberRemoveRequest: JsonMessage<etcdserverpb.MemberRemoveRequest> = new JsonMessage(etcdserverpb.MemberRemoveRequest, etcdserverpb.MemberRemoveRequestCodec, [
@@ -277,8 +277,8 @@ const etcdserverpbMemberRemoveRequest: JsonMessage<etcdserverpb.MemberRemoveRequ
 ])
 
 const etcdserverpbMemberRemoveResponse: JsonMessage<etcdserverpb.MemberRemoveResponse> = new JsonMessage(etcdserverpb.MemberRemoveResponse, etcdserverpb.MemberRemoveResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
-  { name: 'members', protoName: 'members', kind: 'message', isList: true, message: () => etcdserverpbMember },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
+  { name: 'members', protoName: 'members', kind: 'message', isList: true, number: 2, message: () => etcdserverpbMember },
 ])
 
 const etcdserverpbMemberUpdateRequest: JsonMessage<etcdserverpb.MemberUpdateRequest> = new JsonMessage(etcdserverpb.MemberUpdateRequest, etcdserverpb.MemberUpdateRequestCodec, [
@@ -287,8 +287,8 @@ const etcdserverpbMemberUpdateRequest: JsonMessage<etcdserverpb.MemberUpdateRequ
 ])
 
 const etcdserverpbMemberUpdateResponse: JsonMessage<etcdserverpb.MemberUpdateResponse> = new JsonMessage(etcdserverpb.MemberUpdateResponse, etcdserverpb.MemberUpdateResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
-  { name: 'members', protoName: 'members', kind: 'message', isList: true, message: () => etcdserverpbMember },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
+  { name: 'members', protoName: 'members', kind: 'message', isList: true, number: 2, message: () => etcdserverpbMember },
 ])
 
 const etcdserverpbMemberListRequest: JsonMessage<etcdserverpb.MemberListRequest> = new JsonMessage(etcdserverpb.MemberListRequest, etcdserverpb.MemberListRequestCodec, [
@@ -296,8 +296,8 @@ const etcdserverpbMemberListRequest: JsonMessage<etcdserverpb.MemberListRequest>
 ])
 
 const etcdserverpbMemberListResponse: JsonMessage<etcdserverpb.MemberListResponse> = new JsonMessage(etcdserverpb.MemberListResponse, etcdserverpb.MemberListResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
-  { name: 'members', protoName: 'members', kind: 'message', isList: true, message: () => etcdserverpbMember },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
+  { name: 'members', protoName: 'members', kind: 'message', isList: true, number: 2, message: () => etcdserverpbMember },
 ])
 
 const etcdserverpbMemberPromoteRequest: JsonMessage<etcdserverpb.MemberPromoteRequest> = new JsonMessage(etcdserverpb.MemberPromoteRequest, etcdserverpb.MemberPromoteRequestCodec, [
@@ -305,14 +305,14 @@ const etcdserverpbMemberPromoteRequest: JsonMessage<etcdserverpb.MemberPromoteRe
 ])
 
 const etcdserverpbMemberPromoteResponse: JsonMessage<etcdserverpb.MemberPromoteResponse> = new JsonMessage(etcdserverpb.MemberPromoteResponse, etcdserverpb.MemberPromoteResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
-  { name: 'members', protoName: 'members', kind: 'message', isList: true, message: () => etcdserverpbMember },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
+  { name: 'members', protoName: 'members', kind: 'message', isList: true, number: 2, message: () => etcdserverpbMember },
 ])
 
 const etcdserverpbDefragmentRequest: JsonMessage<etcdserverpb.DefragmentRequest> = new JsonMessage(etcdserverpb.DefragmentRequest, etcdserverpb.DefragmentRequestCodec, [])
 
 const etcdserverpbDefragmentResponse: JsonMessage<etcdserverpb.DefragmentResponse> = new JsonMessage(etcdserverpb.DefragmentResponse, etcdserverpb.DefragmentResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
 ])
 
 const etcdserverpbMoveLeaderRequest: JsonMessage<etcdserverpb.MoveLeaderRequest> = new JsonMessage(etcdserverpb.MoveLeaderRequest, etcdserverpb.MoveLeaderRequestCodec, [
@@ -320,7 +320,7 @@ const etcdserverpbMoveLeaderRequest: JsonMessage<etcdserverpb.MoveLeaderRequest>
 ])
 
 const etcdserverpbMoveLeaderResponse: JsonMessage<etcdserverpb.MoveLeaderResponse> = new JsonMessage(etcdserverpb.MoveLeaderResponse, etcdserverpb.MoveLeaderResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
 ])
 
 const etcdserverpbAlarmRequest: JsonMessage<etcdserverpb.AlarmRequest> = new JsonMessage(etcdserverpb.AlarmRequest, etcdserverpb.AlarmRequestCodec, [
@@ -335,8 +335,8 @@ const etcdserverpbAlarmMember: JsonMessage<etcdserverpb.AlarmMember> = new JsonM
 ])
 
 const etcdserverpbAlarmResponse: JsonMessage<etcdserverpb.AlarmResponse> = new JsonMessage(etcdserverpb.AlarmResponse, etcdserverpb.AlarmResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
-  { name: 'alarms', protoName: 'alarms', kind: 'message', isList: true, message: () => etcdserverpbAlarmMember },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
+  { name: 'alarms', protoName: 'alarms', kind: 'message', isList: true, number: 2, message: () => etcdserverpbAlarmMember },
 ])
 
 const etcdserverpbDowngradeRequest: JsonMessage<etcdserverpb.DowngradeRequest> = new JsonMessage(etcdserverpb.DowngradeRequest, etcdserverpb.DowngradeRequestCodec, [
@@ -345,14 +345,14 @@ const etcdserverpbDowngradeRequest: JsonMessage<etcdserverpb.DowngradeRequest> =
 ])
 
 const etcdserverpbDowngradeResponse: JsonMessage<etcdserverpb.DowngradeResponse> = new JsonMessage(etcdserverpb.DowngradeResponse, etcdserverpb.DowngradeResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
   { name: 'version', protoName: 'version', kind: 'string' },
 ])
 
 const etcdserverpbStatusRequest: JsonMessage<etcdserverpb.StatusRequest> = new JsonMessage(etcdserverpb.StatusRequest, etcdserverpb.StatusRequestCodec, [])
 
 const etcdserverpbStatusResponse: JsonMessage<etcdserverpb.StatusResponse> = new JsonMessage(etcdserverpb.StatusResponse, etcdserverpb.StatusResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
   { name: 'version', protoName: 'version', kind: 'string' },
   { name: 'dbSize', protoName: 'dbSize', kind: 'int64' },
   { name: 'leader', protoName: 'leader', kind: 'uint64', isWide: true },
@@ -364,7 +364,7 @@ const etcdserverpbStatusResponse: JsonMessage<etcdserverpb.StatusResponse> = new
   { name: 'isLearner', protoName: 'isLearner', kind: 'bool' },
   { name: 'storageVersion', protoName: 'storageVersion', kind: 'string' },
   { name: 'dbSizeQuota', protoName: 'dbSizeQuota', kind: 'int64' },
-  { name: 'downgradeInfo', protoName: 'downgradeInfo', kind: 'message', message: () => etcdserverpbDowngradeInfo },
+  { name: 'downgradeInfo', protoName: 'downgradeInfo', kind: 'message', number: 13, message: () => etcdserverpbDowngradeInfo },
   { name: 'encrypted', protoName: 'encrypted', kind: 'bool' },
 ])
 
@@ -387,7 +387,7 @@ const etcdserverpbAuthenticateRequest: JsonMessage<etcdserverpb.AuthenticateRequ
 const etcdserverpbAuthUserAddRequest: JsonMessage<etcdserverpb.AuthUserAddRequest> = new JsonMessage(etcdserverpb.AuthUserAddRequest, etcdserverpb.AuthUserAddRequestCodec, [
   { name: 'name', protoName: 'name', kind: 'string' },
   { name: 'password', protoName: 'password', kind: 'string' },
-  { name: 'options', protoName: 'options', kind: 'message', message: () => authpbUserAddOptions },
+  { name: 'options', protoName: 'options', kind: 'message', number: 3, message: () => authpbUserAddOptions },
   { name: 'hashedPassword', protoName: 'hashedPassword', kind: 'string' },
 ])
 
@@ -433,7 +433,7 @@ const etcdserverpbAuthRoleDeleteRequest: JsonMessage<etcdserverpb.AuthRoleDelete
 
 const etcdserverpbAuthRoleGrantPermissionRequest: JsonMessage<etcdserverpb.AuthRoleGrantPermissionRequest> = new JsonMessage(etcdserverpb.AuthRoleGrantPermissionRequest, etcdserverpb.AuthRoleGrantPermissionRequestCodec, [
   { name: 'name', protoName: 'name', kind: 'string' },
-  { name: 'perm', protoName: 'perm', kind: 'message', message: () => authpbPermission },
+  { name: 'perm', protoName: 'perm', kind: 'message', number: 2, message: () => authpbPermission },
 ])
 
 const etcdserverpbAuthRoleRevokePermissionRequest: JsonMessage<etcdserverpb.AuthRoleRevokePermissionRequest> = new JsonMessage(etcdserverpb.AuthRoleRevokePermissionRequest, etcdserverpb.AuthRoleRevokePermissionRequestCodec, [
@@ -443,78 +443,78 @@ const etcdserverpbAuthRoleRevokePermissionRequest: JsonMessage<etcdserverpb.Auth
 ])
 
 const etcdserverpbAuthEnableResponse: JsonMessage<etcdserverpb.AuthEnableResponse> = new JsonMessage(etcdserverpb.AuthEnableResponse, etcdserverpb.AuthEnableResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
 ])
 
 const etcdserverpbAuthDisableResponse: JsonMessage<etcdserverpb.AuthDisableResponse> = new JsonMessage(etcdserverpb.AuthDisableResponse, etcdserverpb.AuthDisableResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
 ])
 
 const etcdserverpbAuthStatusResponse: JsonMessage<etcdserverpb.AuthStatusResponse> = new JsonMessage(etcdserverpb.AuthStatusResponse, etcdserverpb.AuthStatusResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
   { name: 'enabled', protoName: 'enabled', kind: 'bool' },
   { name: 'authRevision', protoName: 'authRevision', kind: 'uint64' },
 ])
 
 const etcdserverpbAuthenticateResponse: JsonMessage<etcdserverpb.AuthenticateResponse> = new JsonMessage(etcdserverpb.AuthenticateResponse, etcdserverpb.AuthenticateResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
   { name: 'token', protoName: 'token', kind: 'string' },
 ])
 
 const etcdserverpbAuthUserAddResponse: JsonMessage<etcdserverpb.AuthUserAddResponse> = new JsonMessage(etcdserverpb.AuthUserAddResponse, etcdserverpb.AuthUserAddResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
 ])
 
 const etcdserverpbAuthUserGetResponse: JsonMessage<etcdserverpb.AuthUserGetResponse> = new JsonMessage(etcdserverpb.AuthUserGetResponse, etcdserverpb.AuthUserGetResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
   { name: 'roles', protoName: 'roles', kind: 'string', isList: true },
 ])
 
 const etcdserverpbAuthUserDeleteResponse: JsonMessage<etcdserverpb.AuthUserDeleteResponse> = new JsonMessage(etcdserverpb.AuthUserDeleteResponse, etcdserverpb.AuthUserDeleteResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
 ])
 
 const etcdserverpbAuthUserChangePasswordResponse: JsonMessage<etcdserverpb.AuthUserChangePasswordResponse> = new JsonMessage(etcdserverpb.AuthUserChangePasswordResponse, etcdserverpb.AuthUserChangePasswordResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
 ])
 
 const etcdserverpbAuthUserGrantRoleResponse: JsonMessage<etcdserverpb.AuthUserGrantRoleResponse> = new JsonMessage(etcdserverpb.AuthUserGrantRoleResponse, etcdserverpb.AuthUserGrantRoleResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
 ])
 
 const etcdserverpbAuthUserRevokeRoleResponse: JsonMessage<etcdserverpb.AuthUserRevokeRoleResponse> = new JsonMessage(etcdserverpb.AuthUserRevokeRoleResponse, etcdserverpb.AuthUserRevokeRoleResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
 ])
 
 const etcdserverpbAuthRoleAddResponse: JsonMessage<etcdserverpb.AuthRoleAddResponse> = new JsonMessage(etcdserverpb.AuthRoleAddResponse, etcdserverpb.AuthRoleAddResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
 ])
 
 const etcdserverpbAuthRoleGetResponse: JsonMessage<etcdserverpb.AuthRoleGetResponse> = new JsonMessage(etcdserverpb.AuthRoleGetResponse, etcdserverpb.AuthRoleGetResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
-  { name: 'perm', protoName: 'perm', kind: 'message', isList: true, message: () => authpbPermission },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
+  { name: 'perm', protoName: 'perm', kind: 'message', isList: true, number: 2, message: () => authpbPermission },
 ])
 
 const etcdserverpbAuthRoleListResponse: JsonMessage<etcdserverpb.AuthRoleListResponse> = new JsonMessage(etcdserverpb.AuthRoleListResponse, etcdserverpb.AuthRoleListResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
   { name: 'roles', protoName: 'roles', kind: 'string', isList: true },
 ])
 
 const etcdserverpbAuthUserListResponse: JsonMessage<etcdserverpb.AuthUserListResponse> = new JsonMessage(etcdserverpb.AuthUserListResponse, etcdserverpb.AuthUserListResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
   { name: 'users', protoName: 'users', kind: 'string', isList: true },
 ])
 
 const etcdserverpbAuthRoleDeleteResponse: JsonMessage<etcdserverpb.AuthRoleDeleteResponse> = new JsonMessage(etcdserverpb.AuthRoleDeleteResponse, etcdserverpb.AuthRoleDeleteResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
 ])
 
 const etcdserverpbAuthRoleGrantPermissionResponse: JsonMessage<etcdserverpb.AuthRoleGrantPermissionResponse> = new JsonMessage(etcdserverpb.AuthRoleGrantPermissionResponse, etcdserverpb.AuthRoleGrantPermissionResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
 ])
 
 const etcdserverpbAuthRoleRevokePermissionResponse: JsonMessage<etcdserverpb.AuthRoleRevokePermissionResponse> = new JsonMessage(etcdserverpb.AuthRoleRevokePermissionResponse, etcdserverpb.AuthRoleRevokePermissionResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
 ])
 
 const v3lockpbLockRequest: JsonMessage<v3lockpb.LockRequest> = new JsonMessage(v3lockpb.LockRequest, v3lockpb.LockRequestCodec, [
@@ -523,7 +523,7 @@ const v3lockpbLockRequest: JsonMessage<v3lockpb.LockRequest> = new JsonMessage(v
 ])
 
 const v3lockpbLockResponse: JsonMessage<v3lockpb.LockResponse> = new JsonMessage(v3lockpb.LockResponse, v3lockpb.LockResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
   { name: 'key', protoName: 'key', kind: 'bytes' },
 ])
 
@@ -532,7 +532,7 @@ const v3lockpbUnlockRequest: JsonMessage<v3lockpb.UnlockRequest> = new JsonMessa
 ])
 
 const v3lockpbUnlockResponse: JsonMessage<v3lockpb.UnlockResponse> = new JsonMessage(v3lockpb.UnlockResponse, v3lockpb.UnlockResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
 ])
 
 const v3electionpbCampaignRequest: JsonMessage<v3electionpb.CampaignRequest> = new JsonMessage(v3electionpb.CampaignRequest, v3electionpb.CampaignRequestCodec, [
@@ -542,8 +542,8 @@ const v3electionpbCampaignRequest: JsonMessage<v3electionpb.CampaignRequest> = n
 ])
 
 const v3electionpbCampaignResponse: JsonMessage<v3electionpb.CampaignResponse> = new JsonMessage(v3electionpb.CampaignResponse, v3electionpb.CampaignResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
-  { name: 'leader', protoName: 'leader', kind: 'message', message: () => v3electionpbLeaderKey },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
+  { name: 'leader', protoName: 'leader', kind: 'message', number: 2, message: () => v3electionpbLeaderKey },
 ])
 
 const v3electionpbLeaderKey: JsonMessage<v3electionpb.LeaderKey> = new JsonMessage(v3electionpb.LeaderKey, v3electionpb.LeaderKeyCodec, [
@@ -558,25 +558,25 @@ const v3electionpbLeaderRequest: JsonMessage<v3electionpb.LeaderRequest> = new J
 ])
 
 const v3electionpbLeaderResponse: JsonMessage<v3electionpb.LeaderResponse> = new JsonMessage(v3electionpb.LeaderResponse, v3electionpb.LeaderResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
-  { name: 'kv', protoName: 'kv', kind: 'raw', message: () => mvccpbKeyValue },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
+  { name: 'kv', protoName: 'kv', kind: 'raw', number: 2, message: () => mvccpbKeyValue },
 ])
 
 const v3electionpbResignRequest: JsonMessage<v3electionpb.ResignRequest> = new JsonMessage(v3electionpb.ResignRequest, v3electionpb.ResignRequestCodec, [
-  { name: 'leader', protoName: 'leader', kind: 'message', message: () => v3electionpbLeaderKey },
+  { name: 'leader', protoName: 'leader', kind: 'message', number: 1, message: () => v3electionpbLeaderKey },
 ])
 
 const v3electionpbResignResponse: JsonMessage<v3electionpb.ResignResponse> = new JsonMessage(v3electionpb.ResignResponse, v3electionpb.ResignResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
 ])
 
 const v3electionpbProclaimRequest: JsonMessage<v3electionpb.ProclaimRequest> = new JsonMessage(v3electionpb.ProclaimRequest, v3electionpb.ProclaimRequestCodec, [
-  { name: 'leader', protoName: 'leader', kind: 'message', message: () => v3electionpbLeaderKey },
+  { name: 'leader', protoName: 'leader', kind: 'message', number: 1, message: () => v3electionpbLeaderKey },
   { name: 'value', protoName: 'value', kind: 'bytes' },
 ])
 
 const v3electionpbProclaimResponse: JsonMessage<v3electionpb.ProclaimResponse> = new JsonMessage(v3electionpb.ProclaimResponse, v3electionpb.ProclaimResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
 ])
 
 const quoratepbUsageRequest: JsonMessage<quoratepb.UsageRequest> = new JsonMessage(quoratepb.UsageRequest, quoratepb.UsageRequestCodec, [
@@ -595,11 +595,11 @@ const quoratepbPrefixUsage: JsonMessage<quoratepb.PrefixUsage> = new JsonMessage
 ])
 
 const quoratepbUsageResponse: JsonMessage<quoratepb.UsageResponse> = new JsonMessage(quoratepb.UsageResponse, quoratepb.UsageResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
-  { name: 'total', protoName: 'total', kind: 'message', message: () => quoratepbPrefixUsage },
-  { name: 'prefixes', protoName: 'prefixes', kind: 'message', isList: true, message: () => quoratepbPrefixUsage },
-  { name: 'largest', protoName: 'largest', kind: 'message', isList: true, message: () => quoratepbPrefixUsage },
-  { name: 'mostRevised', protoName: 'most_revised', kind: 'message', jsonName: 'mostRevised', isList: true, message: () => quoratepbPrefixUsage },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
+  { name: 'total', protoName: 'total', kind: 'message', number: 2, message: () => quoratepbPrefixUsage },
+  { name: 'prefixes', protoName: 'prefixes', kind: 'message', isList: true, number: 3, message: () => quoratepbPrefixUsage },
+  { name: 'largest', protoName: 'largest', kind: 'message', isList: true, number: 4, message: () => quoratepbPrefixUsage },
+  { name: 'mostRevised', protoName: 'most_revised', kind: 'message', jsonName: 'mostRevised', isList: true, number: 5, message: () => quoratepbPrefixUsage },
   { name: 'reclaimableBytes', protoName: 'reclaimable_bytes', kind: 'int64', jsonName: 'reclaimableBytes' },
   { name: 'partial', protoName: 'partial', kind: 'bool' },
 ])
@@ -624,8 +624,8 @@ const quoratepbKeyEntry: JsonMessage<quoratepb.KeyEntry> = new JsonMessage(quora
 ])
 
 const quoratepbKeysResponse: JsonMessage<quoratepb.KeysResponse> = new JsonMessage(quoratepb.KeysResponse, quoratepb.KeysResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
-  { name: 'entries', protoName: 'entries', kind: 'message', isList: true, message: () => quoratepbKeyEntry },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
+  { name: 'entries', protoName: 'entries', kind: 'message', isList: true, number: 2, message: () => quoratepbKeyEntry },
   { name: 'next', protoName: 'next', kind: 'bytes' },
   { name: 'compactRevision', protoName: 'compact_revision', kind: 'int64', jsonName: 'compactRevision' },
 ])
@@ -644,8 +644,8 @@ const quoratepbKeyRevision: JsonMessage<quoratepb.KeyRevision> = new JsonMessage
 ])
 
 const quoratepbHistoryResponse: JsonMessage<quoratepb.HistoryResponse> = new JsonMessage(quoratepb.HistoryResponse, quoratepb.HistoryResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
-  { name: 'revisions', protoName: 'revisions', kind: 'message', isList: true, message: () => quoratepbKeyRevision },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
+  { name: 'revisions', protoName: 'revisions', kind: 'message', isList: true, number: 2, message: () => quoratepbKeyRevision },
   { name: 'more', protoName: 'more', kind: 'bool' },
   { name: 'compactRevision', protoName: 'compact_revision', kind: 'int64', jsonName: 'compactRevision' },
 ])
@@ -664,7 +664,7 @@ const quoratepbClientIdentity: JsonMessage<quoratepb.ClientIdentity> = new JsonM
 ])
 
 const quoratepbLoad: JsonMessage<quoratepb.Load> = new JsonMessage(quoratepb.Load, quoratepb.LoadCodec, [
-  { name: 'client', protoName: 'client', kind: 'message', message: () => quoratepbClientIdentity },
+  { name: 'client', protoName: 'client', kind: 'message', number: 1, message: () => quoratepbClientIdentity },
   { name: 'key', protoName: 'key', kind: 'bytes' },
   { name: 'calls', protoName: 'calls', kind: 'int64' },
   { name: 'bytes', protoName: 'bytes', kind: 'int64' },
@@ -673,7 +673,7 @@ const quoratepbLoad: JsonMessage<quoratepb.Load> = new JsonMessage(quoratepb.Loa
 ])
 
 const quoratepbSlowCall: JsonMessage<quoratepb.SlowCall> = new JsonMessage(quoratepb.SlowCall, quoratepb.SlowCallCodec, [
-  { name: 'client', protoName: 'client', kind: 'message', message: () => quoratepbClientIdentity },
+  { name: 'client', protoName: 'client', kind: 'message', number: 1, message: () => quoratepbClientIdentity },
   { name: 'method', protoName: 'method', kind: 'string' },
   { name: 'key', protoName: 'key', kind: 'bytes' },
   { name: 'bytes', protoName: 'bytes', kind: 'int64' },
@@ -683,7 +683,7 @@ const quoratepbSlowCall: JsonMessage<quoratepb.SlowCall> = new JsonMessage(quora
 ])
 
 const quoratepbWatchStream: JsonMessage<quoratepb.WatchStream> = new JsonMessage(quoratepb.WatchStream, quoratepb.WatchStreamCodec, [
-  { name: 'client', protoName: 'client', kind: 'message', message: () => quoratepbClientIdentity },
+  { name: 'client', protoName: 'client', kind: 'message', number: 1, message: () => quoratepbClientIdentity },
   { name: 'key', protoName: 'key', kind: 'bytes' },
   { name: 'watchers', protoName: 'watchers', kind: 'int64' },
   { name: 'lag', protoName: 'lag', kind: 'int64' },
@@ -706,17 +706,17 @@ const quoratepbLimitState: JsonMessage<quoratepb.LimitState> = new JsonMessage(q
 ])
 
 const quoratepbActivityResponse: JsonMessage<quoratepb.ActivityResponse> = new JsonMessage(quoratepb.ActivityResponse, quoratepb.ActivityResponseCodec, [
-  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'header', protoName: 'header', kind: 'message', number: 1, message: () => etcdserverpbResponseHeader },
   { name: 'windowMs', protoName: 'window_ms', kind: 'int64', jsonName: 'windowMs' },
-  { name: 'total', protoName: 'total', kind: 'message', message: () => quoratepbLoad },
-  { name: 'clients', protoName: 'clients', kind: 'message', isList: true, message: () => quoratepbLoad },
-  { name: 'prefixes', protoName: 'prefixes', kind: 'message', isList: true, message: () => quoratepbLoad },
-  { name: 'keys', protoName: 'keys', kind: 'message', isList: true, message: () => quoratepbLoad },
-  { name: 'slowest', protoName: 'slowest', kind: 'message', isList: true, message: () => quoratepbSlowCall },
-  { name: 'watchStreams', protoName: 'watch_streams', kind: 'message', jsonName: 'watchStreams', isList: true, message: () => quoratepbWatchStream },
+  { name: 'total', protoName: 'total', kind: 'message', number: 3, message: () => quoratepbLoad },
+  { name: 'clients', protoName: 'clients', kind: 'message', isList: true, number: 4, message: () => quoratepbLoad },
+  { name: 'prefixes', protoName: 'prefixes', kind: 'message', isList: true, number: 5, message: () => quoratepbLoad },
+  { name: 'keys', protoName: 'keys', kind: 'message', isList: true, number: 6, message: () => quoratepbLoad },
+  { name: 'slowest', protoName: 'slowest', kind: 'message', isList: true, number: 7, message: () => quoratepbSlowCall },
+  { name: 'watchStreams', protoName: 'watch_streams', kind: 'message', jsonName: 'watchStreams', isList: true, number: 8, message: () => quoratepbWatchStream },
   { name: 'watchers', protoName: 'watchers', kind: 'int64' },
-  { name: 'memory', protoName: 'memory', kind: 'message', isList: true, message: () => quoratepbMemoryHolder },
-  { name: 'limits', protoName: 'limits', kind: 'message', isList: true, message: () => quoratepbLimitState },
+  { name: 'memory', protoName: 'memory', kind: 'message', isList: true, number: 10, message: () => quoratepbMemoryHolder },
+  { name: 'limits', protoName: 'limits', kind: 'message', isList: true, number: 11, message: () => quoratepbLimitState },
 ])
 
 export const gatewayRoutes: readonly GatewayRoute[] = [

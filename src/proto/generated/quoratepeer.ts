@@ -3,6 +3,7 @@
 import type { ClusterId, LeaseId, MemberId } from '../../base/index.js'
 import { EMPTY_BYTES, NO_CLUSTER, NO_LEASE, NO_MEMBER } from '../../base/index.js'
 import { DEPTH_MAX, Reader, scratch, type WireCodec, type Writer } from '../wire.js'
+import { addPeerItem } from '../request-lists.js'
 import * as etcdserverpb from './etcdserverpb.js'
 
 /** Outcome of a query. Text never decides. */
@@ -403,12 +404,12 @@ export function readLeaseBatchRequest(r: Reader, end: number, m: LeaseBatchReque
     const tag = r.tag(end)
     switch (tag) {
       case 8: {
-        m.ids.push(r.int64(end) as LeaseId)
+        addPeerItem(m.ids, r.int64(end) as LeaseId)
         break
       }
       case 10: {
         const stop = r.stop(end)
-        while (r.pos < stop) m.ids.push(r.int64(stop) as LeaseId)
+        while (r.pos < stop) addPeerItem(m.ids, r.int64(stop) as LeaseId)
         break
       }
       case 16: {
@@ -912,7 +913,7 @@ export function readReplaceMemberRequest(r: Reader, end: number, m: ReplaceMembe
         break
       }
       case 26: {
-        m.peerUrls.push(r.string(end, 'quoratepeer.ReplaceMemberRequest.peer_urls'))
+        addPeerItem(m.peerUrls, r.string(end, 'quoratepeer.ReplaceMemberRequest.peer_urls'))
         break
       }
       case 34: {
@@ -1036,7 +1037,7 @@ export function readJoinMemberRequest(r: Reader, end: number, m: JoinMemberReque
         break
       }
       case 26: {
-        m.peerUrls.push(r.string(end, 'quoratepeer.JoinMemberRequest.peer_urls'))
+        addPeerItem(m.peerUrls, r.string(end, 'quoratepeer.JoinMemberRequest.peer_urls'))
         break
       }
       case 32: {
@@ -1260,7 +1261,7 @@ export function readBackupNews(r: Reader, end: number, m: BackupNews): void {
         const stop = r.enter(end)
         const item = new ArchiveNews()
         readArchiveNews(r, stop, item)
-        m.archives.push(item)
+        addPeerItem(m.archives, item)
         r.leave()
         break
       }
@@ -1473,7 +1474,7 @@ export function readHello(r: Reader, end: number, m: Hello): void {
         break
       }
       case 74: {
-        m.peerUrls.push(r.string(end, 'quoratepeer.Hello.peer_urls'))
+        addPeerItem(m.peerUrls, r.string(end, 'quoratepeer.Hello.peer_urls'))
         break
       }
       case 80: {
@@ -1887,7 +1888,7 @@ export function readRaftBatch(r: Reader, end: number, m: RaftBatch): void {
         break
       }
       case 18: {
-        m.messages.push(r.view(end))
+        addPeerItem(m.messages, r.view(end))
         break
       }
       default:
@@ -2195,7 +2196,7 @@ export function readTraces(r: Reader, end: number, m: Traces): void {
         const stop = r.enter(end)
         const item = new TracedRequest()
         readTracedRequest(r, stop, item)
-        m.requests.push(item)
+        addPeerItem(m.requests, item)
         r.leave()
         break
       }
@@ -2275,21 +2276,21 @@ export function readBeat(r: Reader, end: number, m: Beat): void {
         break
       }
       case 32: {
-        m.linkedIds.push(r.uint64(end) as MemberId)
+        addPeerItem(m.linkedIds, r.uint64(end) as MemberId)
         break
       }
       case 34: {
         const stop = r.stop(end)
-        while (r.pos < stop) m.linkedIds.push(r.uint64(stop) as MemberId)
+        while (r.pos < stop) addPeerItem(m.linkedIds, r.uint64(stop) as MemberId)
         break
       }
       case 40: {
-        m.cleanIds.push(r.uint64(end) as MemberId)
+        addPeerItem(m.cleanIds, r.uint64(end) as MemberId)
         break
       }
       case 42: {
         const stop = r.stop(end)
-        while (r.pos < stop) m.cleanIds.push(r.uint64(stop) as MemberId)
+        while (r.pos < stop) addPeerItem(m.cleanIds, r.uint64(stop) as MemberId)
         break
       }
       case 48: {

@@ -41,6 +41,8 @@ export interface FieldSpec {
   readonly isWide?: boolean
   /** Full name of the oneof. */
   readonly oneof?: string
+  /** Number and type of a field that holds a message. */
+  readonly number?: number
   readonly message?: () => JsonMessageType
   readonly values?: Readonly<Record<string, number>>
 }
@@ -52,6 +54,8 @@ export class JsonField {
   readonly kind: FieldKind
   readonly isList: boolean
   readonly isWide: boolean
+  /** The field's number if it holds a message, otherwise 0. */
+  readonly number: number
   /** Whether the field is undefined when absent. Any other value is then written, even an empty one. */
   readonly hasPresence: boolean
   readonly oneof: string | undefined
@@ -76,6 +80,7 @@ export class JsonField {
     this.kind = spec.kind
     this.isList = spec.isList ?? false
     this.isWide = spec.isWide ?? false
+    this.number = spec.number ?? 0
     this.hasPresence = spec.message !== undefined || spec.oneof !== undefined
     this.oneof = spec.oneof
     this.bit = 1 << position

@@ -1,7 +1,7 @@
 // Converts random messages to JSON and back, and parses JSON with random errors.
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
-import { type AnyRecord, RandomMessages, hex, plain } from '#support/proto.js'
+import { RandomMessages, hex, plain } from '#support/proto.js'
 import { JsonReader, JsonRefused, type JsonValue } from './index.js'
 import { loadJsonSuite, mutateJson, parseJson } from '#support/proto/json.js'
 
@@ -21,7 +21,7 @@ t.test('every message survives a round trip through JSON', async (t) => {
       // Other readers see one line of plain JSON without default values.
       JSON.parse(json)
       if (json.includes('\n')) t.fail(`${name}: ${json}`)
-      const found = codec.fromJson(parseJson(json)!) as AnyRecord
+      const found = suite.messages.get(name)!.codec.decode(codec.fromJson(parseJson(json)!))
       const [before, after] = [message, found].map((record) => plain(suite, name, record))
       if (JSON.stringify(before) === JSON.stringify(after)) continue
       t.same(after, before, `${name}: ${json}`)
@@ -38,7 +38,7 @@ t.test('parses or refuses broken JSON', async (t) => {
       const body = mutateJson(random, codec.toJson(messages.record(name)))
       try {
         const value = parseJson(body)
-        if (value !== undefined) wire.decode(wire.encode(codec.fromJson(value) as AnyRecord))
+        if (value !== undefined) wire.decode(codec.fromJson(value))
         counts.read++
       } catch (error) {
         if (!(error instanceof JsonRefused)) {

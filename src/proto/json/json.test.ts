@@ -5,7 +5,7 @@ import t from 'tap'
 import { matches, throws } from '#support/match.js'
 import { etcdserverpb } from '../index.js'
 import { DEPTH_MAX } from '../reader.js'
-import { type AnyRecord, fromHex, hex, repositoryRoot } from '#support/proto.js'
+import { fromHex, hex, repositoryRoot } from '#support/proto.js'
 import { EMPTY_OBJECT, type JsonCodec, JsonReader, JsonRefused, escapeHtml, gatewayRoutes } from './index.js'
 import { loadJsonSuite, parseJson } from '#support/proto/json.js'
 
@@ -34,8 +34,8 @@ t.test('reads and refuses bodies like etcd', async (t) => {
     const wire = suite.messages.get(type)!.codec
     let found: string
     try {
-      const message = codec.fromJson(parseJson(Buffer.from(input!, 'latin1')) ?? EMPTY_OBJECT)
-      found = hex(wire.encode(message as AnyRecord))
+      const encoded = codec.fromJson(parseJson(Buffer.from(input!, 'latin1')) ?? EMPTY_OBJECT)
+      found = hex(wire.encode(wire.decode(encoded)))
     } catch (refusal) {
       if (!(refusal instanceof JsonRefused)) throw refusal
       found = refusal.message
@@ -71,20 +71,30 @@ t.test("has etcd's routes, and those for inspection", async (t) => {
 
 t.test('counters saturate, identifiers keep 64 bits', async (t) => {
   const body = parseJson('{"revision":"9223372036854775807","key":""}')!
-  matches(t, codecsOf('/v3/kv/range').request.fromJson(body), { revision: Number.MAX_SAFE_INTEGER })
-  const lease = codecsOf('/v3/lease/revoke').request
-  matches(t, lease.fromJson(parseJson('{"ID":-9223372036854775808}')!), { id: -(2n ** 63n) })
+  const range = codecsOf('/v3/kv/range').request.fromJson(body)
+  matches(t, etcdserverpb.RangeRequestCodec.decode(range), { revision: Number.MAX_SAFE_INTEGER })
+  const lease = codecsOf('/v3/lease/revoke').request.fromJson(parseJson('{"ID":-9223372036854775808}')!)
+  matches(t, etcdserverpb.LeaseRevokeRequestCodec.decode(lease), { id: -(2n ** 63n) })
 })
 
 t.test('nests transactions as deep as the log can hold them', async (t) => {
   const { request } = codecsOf('/v3/kv/txn')
   const nested = (levels: number): string =>
     '{"success":[{"request_txn":'.repeat(levels / 2) + '{}' + '}]}'.repeat(levels / 2)
-  const deepest = request.fromJson(parseJson(nested(DEPTH_MAX))!)
-  const { encode, decode } = etcdserverpb.TxnRequestCodec
-  t.doesNotThrow(() => decode(encode(deepest as etcdserverpb.TxnRequest)))
+  const deepest = etcdserverpb.TxnRequestCodec.decode(request.fromJson(parseJson(nested(DEPTH_MAX))!))
   t.equal(request.toJson(deepest), nested(DEPTH_MAX))
   throws(t, () => request.fromJson(parseJson(nested(DEPTH_MAX + 2))!), { message: /exceeded max recursion depth/ })
+})
+
+t.test('converts long lists and large nested messages whole', async (t) => {
+  const peerURLs = Array.from({ length: 2500 }, (_, i) => `u${i}`)
+  const add = codecsOf('/v3/cluster/member/add').request.fromJson(parseJson(JSON.stringify({ peerURLs }))!)
+  t.same(etcdserverpb.MemberAddRequestCodec.decode(add).peerUrls, peerURLs)
+  const { request } = codecsOf('/v3/kv/txn')
+  // Their lengths take one to four bytes.
+  const puts = [3, 126, 16_380, 2_100_000].map((size) => ({ request_put: { value: btoa('v'.repeat(size)) } }))
+  const json = JSON.stringify({ success: [{ request_txn: { failure: puts } }, ...puts.slice(0, 3)] })
+  t.ok(request.toJson(etcdserverpb.TxnRequestCodec.decode(request.fromJson(parseJson(json)!))) === json)
 })
 
 t.test('a reader enforces its limits', async (t) => {
@@ -112,7 +122,7 @@ t.test('parsing time is linear in the size', async (t) => {
   const zeros = `{"lease":0.${'0'.repeat(size)}1}`
   for (const text of [digits, zeros]) t.throws(() => request.fromJson(parseJson(text)!), JsonRefused)
   const escapes = `{"key":"${'\\u0041'.repeat(size / 8)}"}`
-  t.equal((request.fromJson(parseJson(escapes)!) as etcdserverpb.PutRequest).key.length, (size / 8 / 4) * 3)
+  t.equal(etcdserverpb.PutRequestCodec.decode(request.fromJson(parseJson(escapes)!)).key.length, (size / 8 / 4) * 3)
   const reader = new JsonReader({ maxBytes: 2 * size, maxDepth: 1 })
   const chunk = Buffer.from('"'.padEnd(10, 'a'))
   reader.push(chunk)

@@ -8,6 +8,7 @@ import { type AnyRecord, type FieldSpec, JsonField, type JsonMessageType } from 
 import { JsonPartWriter } from './part-writer.js'
 import { readMessage } from './read-message.js'
 import type { JsonCodec, JsonValue } from './types.js'
+import { WireBuffer } from './wire-buffer.js'
 import { writeMessage } from './write-message.js'
 
 const FIELDS_MAX = 31
@@ -43,8 +44,10 @@ export class JsonMessage<T extends object> implements JsonCodec<T>, JsonMessageT
     return new JsonPartWriter(this)
   }
 
-  fromJson(text: JsonValue): T {
-    return this.#typed(readMessage(new JsonCursor(text.bytes), this, 0))
+  fromJson(text: JsonValue): Uint8Array {
+    const out = new WireBuffer()
+    readMessage(new JsonCursor(text.bytes), this, 0, out)
+    return out.bytes
   }
 
   create(): AnyRecord {

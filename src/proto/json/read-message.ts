@@ -1,20 +1,26 @@
-// Converts JSON to messages.
+// Converts JSON to protobuf's encoding. It builds no whole message: 4 MB of JSON can hold a million items, and the
+// bounds on lists (request-lists.ts) apply only when the encoding is decoded.
 
 import { DEPTH_MAX } from '../reader.js'
 import { decodeBase64 } from './base64.js'
 import { type JsonCursor, Token } from './cursor.js'
-import type { AnyRecord, JsonField, JsonMessageType } from './field.js'
+import type { JsonField, JsonMessageType } from './field.js'
 import { INT32, INT64, type IntegerRange, UINT32, UINT64, integerOf, numberInString } from './integer.js'
 import { JsonRefused } from './types.js'
+import type { WireBuffer } from './wire-buffer.js'
+
+/** Items of a list of numbers or strings that are encoded together. */
+const BATCH_ITEMS = 1024
 
 /**
- * `depth` is the number of enclosing messages.
+ * Appends the fields of the next object to `out`. `depth` is the number of enclosing messages.
  * @throws JsonRefused
  */
-export function readMessage(cursor: JsonCursor, type: JsonMessageType, depth: number): AnyRecord {
+export function readMessage(cursor: JsonCursor, type: JsonMessageType, depth: number, out: WireBuffer): void {
   // Same nesting limit as for protobuf, since the request must be decoded again from the Raft log.
   if (depth > DEPTH_MAX) throw new JsonRefused('proto: exceeded max recursion depth')
   if (cursor.read() !== Token.objectOpen) throw cursor.unexpected()
+  /** The fields that are neither messages nor lists. */
   const message = type.create()
   /** Bit masks: `seen` has the fields whose names appeared, `present` those whose value was not null. */
   let seen = 0
@@ -35,27 +41,35 @@ export function readMessage(cursor: JsonCursor, type: JsonMessageType, depth: nu
       throw cursor.refusal(`error parsing ${cursor.raw()}, oneof ${field.oneof} is already set`)
     }
     present |= field.bit
-    const value = field.isList ? readList(cursor, field, depth) : readValue(cursor, field, depth)
-    if (value !== undefined) message[field.name] = value
+    if (field.isList) readList(cursor, type, field, depth, out)
+    else {
+      const value = readValue(cursor, field, depth, out)
+      if (value !== undefined) message[field.name] = value
+    }
   }
-  return message
+  if (present !== 0) out.append(type.encode(message))
 }
 
-function readList(cursor: JsonCursor, field: JsonField, depth: number): unknown[] {
+function readList(cursor: JsonCursor, type: JsonMessageType, field: JsonField, depth: number, out: WireBuffer): void {
   if (cursor.read() !== Token.listOpen) throw cursor.unexpected()
-  const list: unknown[] = []
+  const batch: unknown[] = []
+  const flush = (): void => out.append(type.encode(Object.assign(type.create(), { [field.name]: batch.splice(0) })))
   while (cursor.peek() !== Token.listClose) {
-    const value = readValue(cursor, field, depth)
-    if (value !== undefined) list.push(value)
+    const value = readValue(cursor, field, depth, out)
+    if (value !== undefined && batch.push(value) === BATCH_ITEMS) flush()
   }
   cursor.read()
-  return list
+  if (batch.length > 0) flush()
 }
 
-/** Returns undefined for an unknown enum name, which is ignored. */
-function readValue(cursor: JsonCursor, field: JsonField, depth: number): unknown {
-  if (field.kind === 'message') return readMessage(cursor, field.type, depth + 1)
-  if (field.kind === 'raw') return field.type.encode(readMessage(cursor, field.type, depth + 1))
+/** Returns undefined for a message, which goes straight to `out`, and for an unknown enum name, which is ignored. */
+function readValue(cursor: JsonCursor, field: JsonField, depth: number, out: WireBuffer): unknown {
+  if (field.kind === 'message' || field.kind === 'raw') {
+    const start = out.enter(field.number)
+    readMessage(cursor, field.type, depth + 1, out)
+    out.leave(start)
+    return undefined
+  }
   const first = cursor.read()
   if (field.kind === 'enum' && first === Token.string) return field.numbers.get(cursor.text)
   const value = scalarOf(cursor, field, first)

@@ -36,8 +36,11 @@ export interface JsonCodec<T> {
   toJson(message: T): string
   /** Returns a writer that produces the same JSON as `toJson`, for a message that is decoded in parts. */
   partWriter(): JsonPartWriter
-  /** @throws JsonRefused with the error text for the client. */
-  fromJson(text: JsonValue): T
+  /**
+   * Returns the message in protobuf's encoding, which the caller owns.
+   * @throws JsonRefused with the error text for the client.
+   */
+  fromJson(text: JsonValue): Uint8Array
 }
 
 /** A method that clients call with POST. */

@@ -8,7 +8,7 @@ import { type JsonCodec, gatewayRoutes } from '../../proto/json/index.js'
 import { AdmittedResponse } from './admission.js'
 
 /** Larger messages are logged without content. */
-const CONTENT_BYTES_MAX = 64 * 1024
+export const CONTENT_BYTES_MAX = 64 * 1024
 
 export const loggedService = ({ name, methods }: Service, logger: Logger): Service => ({
   name,
@@ -33,6 +33,7 @@ export const loggedService = ({ name, methods }: Service, logger: Logger): Servi
       })
     }
     const codec: Codec<unknown> = {
+      decodedBytes: method.request.decodedBytes,
       decode(bytes, start, end) {
         const request = method.request.decode(bytes, start, end)
         log('received', 'grpc.request.content', route?.request, request, end - start)

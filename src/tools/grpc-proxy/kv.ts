@@ -28,6 +28,7 @@ import {
   statusFor,
   tokenOf,
 } from './relay.js'
+import { UndecodedTxns } from './undecoded-txns.js'
 import { type CallerContext, type Upstream, routeOf } from './upstream.js'
 
 const { KVService, RangeRequest, RangeResponseCodec, RequestOp } = etcdserverpb
@@ -58,6 +59,7 @@ interface Headed {
 export class KvProxy {
   readonly #parts: KvParts
   readonly #isVerbatim: boolean
+  readonly #txns = new UndecodedTxns()
   /** Highest revision of a response, if reads are ordered. */
   #revision = 0
   #hits = 0
@@ -98,7 +100,11 @@ export class KvProxy {
       }),
       this.#writing(methods.put, 'requestPut', (op) => op.responsePut),
       this.#writing(methods.deleteRange, 'requestDeleteRange', (op) => op.responseDeleteRange),
-      this.#writing(methods.txn, 'requestTxn', (op) => op.responseTxn),
+      this.#writing(
+        this.#isVerbatim ? { ...methods.txn, request: this.#txns.codec } : methods.txn,
+        'requestTxn',
+        (op) => op.responseTxn,
+      ),
     ]
   }
 
@@ -231,6 +237,7 @@ export class KvProxy {
   #invalidate(request: object): void {
     const { cache } = this.#parts
     if (cache.isEmpty) return
+    if (this.#txns.isStandIn(request)) return cache.clear()
     const { touched } = rangesOf(request)
     if (touched.length > RANGES_MAX) cache.clear()
     else for (const range of touched) cache.invalidate(range)

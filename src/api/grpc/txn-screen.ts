@@ -1,0 +1,224 @@
+// Validates a transaction with very many items before it is decoded. Decoded, 2 MB of gets take about 100 MiB, and any
+// client can send them without a login.
+//
+// The scan decodes one operation at a time, checks it as validate.ts does, and forgets it. If the transaction is
+// invalid, the codec returns a small stand-in for it. That takes the usual path, so the errors that etcd reports first
+// still come first: no leader, a learner, a full store.
+//
+// A list's budget is known only at the end of its transaction, and protobuf may continue a nested transaction in a later
+// field, or replace it. So the scan needs no budget. It finds the first invalid item in etcd's order, and the largest
+// budget that etcd would have needed until then. If that exceeds the limit, etcd would have stopped earlier.
+//
+// Differs: a screened write that is too large gets that error even if it also has a duplicate key, which etcd reports
+// first. Finding duplicates takes the memory that the scan is there to save.
+
+import type { Codec, Status } from '../../env/index.js'
+import {
+  DEPTH_MAX,
+  ITEM_BYTES,
+  MalformedMessage,
+  Reader,
+  etcdserverpb,
+  messageOf,
+  requestKindOf,
+} from '../../proto/index.js'
+import { errors } from './error-catalogue.js'
+import { checkDeleteRange, checkPut, checkRange } from './validate.js'
+
+const { Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, TxnRequestCodec } = etcdserverpb
+const { readCompare, readDeleteRangeRequest, readPutRequest, readRangeRequest } = etcdserverpb
+
+/** A transaction with up to this many items is decoded at once: that is cheaper than reading it twice. */
+const UNSCREENED_ITEMS = 1024
+
+/** Protobuf tags of `TxnRequest` and `RequestOp`: field number and wire type. */
+const Tag = { compare: 10, success: 18, failure: 26 } as const
+const OpTag = { range: 10, put: 18, deleteRange: 26, txn: 34 } as const
+
+/** Shortest encoding of a tag and a length. */
+const HEAD_BYTES = 2
+
+export interface TxnLimits {
+  /** Value of `--max-txn-ops`. */
+  readonly txnOpsMax: number
+  /** Value of `--max-request-bytes`. */
+  readonly requestBytesMax: number
+}
+
+/** The result of a scan. It does not look for duplicate keys. */
+export interface TxnScan {
+  readonly refusal: Status | undefined
+  /** The transaction's cost for the quota (`quotaCostOf`). */
+  readonly costBytes: number
+  readonly isReadOnly: boolean
+}
+
+export class TxnScreen {
+  /** Decodes like `TxnRequestCodec`, except that a large invalid transaction becomes a stand-in. */
+  readonly codec: Codec<etcdserverpb.TxnRequest>
+  readonly #refused = new WeakMap<etcdserverpb.TxnRequest, TxnScan>()
+
+  constructor(limits: TxnLimits) {
+    const weigh = TxnRequestCodec.decodedBytes!
+    const isScreened = (decodedBytes: number): boolean => decodedBytes > UNSCREENED_ITEMS * ITEM_BYTES
+    this.codec = {
+      encode: (request) => TxnRequestCodec.encode(request),
+      decode: (bytes, start, end) => {
+        const scan = isScreened(weigh(bytes, start, end)) ? scanTxn(bytes, start, end, limits) : undefined
+        return scan?.refusal === undefined ? TxnRequestCodec.decode(bytes, start, end) : this.#standIn(scan)
+      },
+      decodedBytes(bytes, start, end) {
+        const decodedBytes = weigh(bytes, start, end)
+        return isScreened(decodedBytes) && !passes(bytes, start, end, limits) ? 0 : decodedBytes
+      },
+    }
+  }
+
+  /** Returns the scan of the transaction that `request` stands in for; undefined for a real one. */
+  refusedAs(request: etcdserverpb.TxnRequest): TxnScan | undefined {
+    return this.#refused.get(request)
+  }
+
+  /** The only operation tells the gate, the limits and the audit log whether the call is a read or a write. */
+  #standIn(scan: TxnScan): etcdserverpb.TxnRequest {
+    const op = messageOf(
+      RequestOp,
+      scan.isReadOnly ? { requestRange: new RangeRequest() } : { requestTxn: new TxnRequest() },
+    )
+    const request = messageOf(TxnRequest, { success: [op] })
+    this.#refused.set(request, scan)
+    return request
+  }
+}
+
+function passes(bytes: Uint8Array, start: number, end: number, limits: TxnLimits): boolean {
+  try {
+    return scanTxn(bytes, start, end, limits).refusal === undefined
+  } catch (error) {
+    if (error instanceof MalformedMessage) return false
+    throw error
+  }
+}
+
+/**
+ * Validates the encoded transaction `bytes[start, end)`, in memory that grows only with its depth.
+ * @throws MalformedMessage exactly when `TxnRequestCodec` does
+ */
+export function scanTxn(bytes: Uint8Array, start: number, end: number, limits: TxnLimits): TxnScan {
+  const txn = new ScannedTxn()
+  txn.read(new Reader(bytes, start, end, DEPTH_MAX), end)
+  const isReadOnly = txn.success.isReadOnly && txn.failure.isReadOnly
+  const isTooLarge = !isReadOnly && txn.leastBytes > limits.requestBytesMax
+  const invalid = txn.neededOps > limits.txnOpsMax ? errors.tooManyOps : txn.refusal
+  return { refusal: invalid ?? (isTooLarge ? errors.requestTooLarge : undefined), costBytes: txn.costBytes, isReadOnly }
+}
+
+class ScannedTxn {
+  readonly success = new ScannedOps()
+  readonly failure = new ScannedOps()
+  #compares = 0
+  #compareBytes = 0
+  #hasEmptyCompare = false
+
+  /** The error of the first invalid item, whatever the budget. */
+  get refusal(): Status | undefined {
+    return this.#hasEmptyCompare ? errors.emptyKey : (this.success.refusal ?? this.failure.refusal)
+  }
+
+  /** The smallest budget with which validation reaches `refusal`, or the end. */
+  get neededOps(): number {
+    const { success, failure } = this
+    const own = Math.max(this.#compares, success.count, failure.count)
+    if (this.#hasEmptyCompare) return own
+    return own + Math.max(success.neededOps, success.refusal === undefined ? failure.neededOps : 0)
+  }
+
+  get costBytes(): number {
+    return Math.max(this.success.costBytes, this.failure.costBytes)
+  }
+
+  /** A lower bound of the size in the log. The size as sent is none: the log has no unknown or replaced fields. */
+  get leastBytes(): number {
+    return this.#compareBytes + this.success.leastBytes + this.failure.leastBytes
+  }
+
+  /** Adds the fields up to `end`. */
+  read(r: Reader, end: number): void {
+    while (r.pos < end) {
+      const tag = r.tag(end)
+      if (tag !== Tag.compare && tag !== Tag.success && tag !== Tag.failure) {
+        r.skip(tag, end)
+        continue
+      }
+      const stop = r.enter(end)
+      if (tag === Tag.compare) {
+        const compare = new Compare()
+        readCompare(r, stop, compare)
+        this.#compares++
+        this.#compareBytes += HEAD_BYTES + sizeOf(compare.key) + sizeOf(compare.rangeEnd) + sizeOf(compare.value)
+        this.#hasEmptyCompare ||= compare.key.length === 0
+      } else (tag === Tag.success ? this.success : this.failure).add(readOp(r, stop))
+      r.leave()
+    }
+  }
+}
+
+type ScannedOp =
+  etcdserverpb.RangeRequest | etcdserverpb.PutRequest | etcdserverpb.DeleteRangeRequest | ScannedTxn | undefined
+
+/** One branch of a transaction. */
+class ScannedOps {
+  count = 0
+  costBytes = 0
+  leastBytes = 0
+  isReadOnly = true
+  refusal: Status | undefined = undefined
+  /** The largest `neededOps` of the nested transactions up to the first invalid item. */
+  neededOps = 0
+
+  add(op: ScannedOp): void {
+    this.count++
+    this.leastBytes += 2 * HEAD_BYTES + leastBytesOf(op)
+    this.isReadOnly &&= op instanceof RangeRequest
+    if (op instanceof PutRequest) this.costBytes += requestKindOf(op).costBytes!(op)
+    else if (op instanceof ScannedTxn) this.costBytes += op.costBytes
+    if (this.refusal !== undefined) return
+    this.refusal = refusalOf(op)
+    if (op instanceof ScannedTxn) this.neededOps = Math.max(this.neededOps, op.neededOps)
+  }
+}
+
+const sizeOf = (bytes: Uint8Array | undefined): number => (bytes?.length ? HEAD_BYTES + bytes.length : 0)
+
+function leastBytesOf(op: ScannedOp): number {
+  if (op === undefined || op instanceof ScannedTxn) return op?.leastBytes ?? 0
+  return sizeOf(op.key) + sizeOf(op instanceof PutRequest ? op.value : op.rangeEnd)
+}
+
+function refusalOf(op: ScannedOp): Status | undefined {
+  if (op === undefined) return errors.keyNotFound
+  if (op instanceof ScannedTxn) return op.refusal
+  if (op instanceof RangeRequest) return checkRange(op)
+  return op instanceof PutRequest ? checkPut(op) : checkDeleteRange(op)
+}
+
+/** Reads a `RequestOp`. As in its decoder, a field continues an operation of its own kind, and replaces any other. */
+function readOp(r: Reader, end: number): ScannedOp {
+  let op: ScannedOp
+  while (r.pos < end) {
+    const tag = r.tag(end)
+    if (tag !== OpTag.range && tag !== OpTag.put && tag !== OpTag.deleteRange && tag !== OpTag.txn) {
+      r.skip(tag, end)
+      continue
+    }
+    const stop = r.enter(end)
+    if (tag === OpTag.range) readRangeRequest(r, stop, (op = continued(op, RangeRequest)))
+    else if (tag === OpTag.put) readPutRequest(r, stop, (op = continued(op, PutRequest)))
+    else if (tag === OpTag.deleteRange) readDeleteRangeRequest(r, stop, (op = continued(op, DeleteRangeRequest)))
+    else (op = continued(op, ScannedTxn)).read(r, stop)
+    r.leave()
+  }
+  return op
+}
+
+const continued = <T>(op: unknown, Kind: new () => T): T => (op instanceof Kind ? op : new Kind())
