@@ -6,6 +6,7 @@ import type { Timer } from '../../env/index.js'
 import type { GrpcServer, GrpcServerOptions } from '../grpc-server.js'
 import { HTTP2_LIMITS, ResponseMemoryBudget, IoBatcher } from '../http2/index.js'
 import type { ServerContext } from './call.js'
+import { onDistrusted } from '../tls/open-connections.js'
 import { GrpcConnection } from './connection.js'
 import { Deadlines } from './deadlines.js'
 import { HttpBridge } from './http-bridge.js'
@@ -122,6 +123,7 @@ class OwnGrpcServer implements GrpcServer {
     })
     this.#connections.add(connection)
     this.#check ??= this.#options.clock.every(HTTP2_LIMITS.checkPeriodMs, () => this.#checkAll())
+    onDistrusted(socket, () => connection.leave())
     connection.open()
   }
 

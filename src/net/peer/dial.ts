@@ -16,6 +16,7 @@ import {
 } from '../http2/index.js'
 import { memberAddresses } from '../name-lookup.js'
 import { systemSockets } from '../sockets.js'
+import { onDistrusted } from '../tls/open-connections.js'
 import { startPeerTls } from '../tls/peer-tls.js'
 import {
   type DialCause,
@@ -175,6 +176,10 @@ export class Dial {
       },
     }
     const connection = new DialedConnection(carrier, clock, batcher, owner, windowBytes)
+    onDistrusted(carrier, () => {
+      connection.leave()
+      if (this.connection === connection) this.#owner.onChanged()
+    })
     connection.open()
   }
 

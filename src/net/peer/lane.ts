@@ -9,7 +9,8 @@
 //
 // Messages are queued while the lane is dialing or open, and dropped while it waits: by then they would be stale.
 // Forwarded proposals are kept for the next dial: they are sent only once, and their proposer would not learn that they
-// were dropped.
+// were dropped. For the same reason, a lane whose connection is asked to leave holds its messages, and dials again
+// only when a pong shows that the earlier ones have arrived.
 
 import { type HistoryName, type MemberId, hexId, errorText, parseHistoryName } from '../../base/index.js'
 import type { LinkProbe, Timer, LogFields } from '../../env/index.js'
@@ -108,6 +109,8 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   #pingNonce = 0n
   #pingSentMs = 0
   #isPingDue = false
+  /** Set while the lane waits for the last pong of its connection. */
+  #isMoving = false
   /** Name of our history, if the other member has been told it on this stream. */
   #toldHistory: HistoryName | undefined
   #isReported = false
@@ -231,6 +234,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   }
 
   #hasOutput(): boolean {
+    if (this.#isMoving) return this.#isPingDue
     if (this.#isPingDue || this.#probe !== undefined || this.#traced.length > 0) return true
     return this.#urgent.length > 0 || (this.#queue.length > 0 && this.#creditBytes > 0)
   }
@@ -252,7 +256,8 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
       const isStuck = this.#call?.isWritable === false && nowMs - this.#writtenMs > writeTimeoutMs
       if (nowMs - this.#heardMs > readTimeoutMs) this.#fail('no answer', PEER_LIMITS.redialMs)
       else if (isStuck) this.#fail('the connection takes nothing', PEER_LIMITS.redialMs)
-      else if (nowMs - this.#pingSentMs >= PEER_LIMITS.pingMs) {
+      else if (!this.#isMoving && (this.#channel!.isSpent || nowMs - this.#pingSentMs >= PEER_LIMITS.pingMs)) {
+        this.#isMoving = this.#channel!.isSpent
         this.#isPingDue = true
         this.flush()
       }
@@ -448,7 +453,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     this.#call = undefined
     this.#channel?.close()
     this.#channel = undefined
-    this.#isPingDue = false
+    this.#isPingDue = this.#isMoving = false
     this.#pingNonce = 0n
     this.#creditBytes = 0
     this.#traced = []
@@ -504,7 +509,9 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   }
 
   #onPong(pong: quoratepeer.Pong): void {
-    if (pong.nonce !== this.#pingNonce || this.#kind.lane !== LaneId.LANE_CONTROL) return
+    if (pong.nonce !== this.#pingNonce) return
+    if (this.#isMoving && !this.#isPingDue) return this.reroute()
+    if (this.#kind.lane !== LaneId.LANE_CONTROL) return
     const { clock } = this.#context.options
     const roundTripMs = this.#heardMs - this.#pingSentMs
     this.#owner.onRoundTrip(roundTripMs / 1000, clock.wallMs() - roundTripMs / 2 - pong.unixMs)

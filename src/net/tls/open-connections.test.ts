@@ -11,7 +11,7 @@ import { listenSpecs } from '../address.js'
 import { getFromMember } from '../http-client.js'
 import { ServicePort } from '../service-port.js'
 import { opensslCiphers } from './cipher-suites.js'
-import { CHECK_MS, OpenConnections } from './open-connections.js'
+import { CHECK_MS, GRACE_MS, OpenConnections } from './open-connections.js'
 import { peerRequestOptions, startPeerTls, withOpenConnections } from './peer-tls.js'
 import { RevocationFile } from './revocation-file.js'
 import { tlsFiles, trustedCas } from './tls-files.js'
@@ -89,18 +89,19 @@ async function scene(t: Test, side: 'accepted' | 'dialed', trusted: readonly str
       if (!(await isOpen(socket))) throw new Error(`${name} was refused`)
     }
   }
-  /** Returns the connections that are open after some checks. */
+  const check = async (): Promise<void> => {
+    await clock.advance(CHECK_MS)
+    // The sweep may need a turn for each connection.
+    for (let turn = 0; turn < 2 * sockets.size; turn++) await clock.yieldTurn()
+  }
+  /** Returns the connections that are open after some checks and the time for leaving. */
   const after = async (checks: number): Promise<string> => {
-    for (let i = 0; i < checks; i++) {
-      await clock.advance(CHECK_MS)
-      // The sweep may need a turn for each connection.
-      for (let turn = 0; turn < 2 * sockets.size; turn++) await clock.yieldTurn()
-    }
+    for (let i = 0; i < checks + GRACE_MS / CHECK_MS; i++) await check()
     let names = ''
     for (const [name, socket] of sockets) if (await isOpen(socket)) names += name
     return names
   }
-  return { lab, caFile, pemOf, trust, open, after, listen, dialing }
+  return { lab, caFile, pemOf, trust, open, check, after, listen, dialing }
 }
 
 for (const side of ['accepted', 'dialed'] as const) {
@@ -110,7 +111,7 @@ for (const side of ['accepted', 'dialed'] as const) {
     t.equal(await after(3), 'abcd')
     lab.revoke('old', 'b')
     t.equal(await after(1), 'abcd', 'one check is not enough')
-    t.equal(await after(1), 'acd')
+    t.equal(await after(0), 'acd')
     lab.revoke('old', 'middle')
     t.equal(await after(2), 'ac')
     await t.rejects(open('b'), 'nor does it get a new one')
@@ -141,18 +142,14 @@ for (const side of ['accepted', 'dialed'] as const) {
   })
 
   t.test(`${side}: files that are half written or missing end nothing`, async (t) => {
-    const { lab, caFile, pemOf, trust, open, after } = await scene(t, side, ['new', 'old'])
+    const { lab, caFile, pemOf, trust, open, check, after } = await scene(t, side, ['new', 'old'])
     await open('a', 'c')
     const [whole, first] = [pemOf('new', 'old'), pemOf('new').length]
     // The valid file with only its first CA is the last good one during the stalls that follow it.
-    for (const [length, checks] of [
-      [0, 3],
-      [first, 1],
-      [first + 5, 3],
-      [first + 200, 3],
-    ] as const) {
+    for (const length of [0, first, first + 5, first + 200]) {
       writeFileSync(caFile, whole.slice(0, length))
-      t.equal(await after(checks), 'ac', `${length} bytes`)
+      if (length === first) await check()
+      else t.equal(await after(3), 'ac', `${length} bytes`)
     }
     rmSync(caFile)
     t.equal(await after(3), 'ac')
@@ -185,7 +182,7 @@ function crowd(t: Test) {
   t.teardown(() => lab.close())
   for (const name of ['old', 'new']) lab.createCa(name)
   const clock = new HandClock()
-  const counts = { reads: 0, closed: 0 }
+  const counts = { reads: 0, asked: 0, closed: 0 }
   const file = { pems: [lab.text('old.crt')] }
   const cas = () => (counts.reads++, file.pems)
   const connections = new OpenConnections({ cas, revoked: undefined, clock, logger: silentLogger })
@@ -194,6 +191,7 @@ function crowd(t: Test) {
     const socket = {
       getPeerCertificate: () => ({}),
       once: (_event: string, listener: () => void) => onClose.push(listener),
+      emit: () => counts.asked++,
       destroy: () => counts.closed++,
     }
     connections.add(socket as unknown as TLSSocket, trusted, undefined)
@@ -215,13 +213,13 @@ t.test('judges 10,000 connections in slices, and reads no file without connectio
   clock.lookMs = 0.2
   const turn = clock.turn.bind(clock)
   clock.turn = async () => {
-    const before = counts.closed
+    const before = counts.asked + counts.closed
     const hasRun = await turn()
-    most = Math.max(most, counts.closed - before)
+    most = Math.max(most, counts.asked + counts.closed - before)
     return hasRun
   }
-  await clock.advance(3 * CHECK_MS)
-  t.equal(counts.closed, 10_000)
+  await clock.until(() => counts.closed === 10_000)
+  t.equal(counts.asked, 10_000)
   t.ok(most > 0 && most <= 100, `${most} in one turn`)
   for (const close of onClose) close()
   counts.reads = 0
@@ -236,6 +234,6 @@ t.test('a handshake that began before the CA was removed, and ends after the swe
   await clock.advance(3 * CHECK_MS)
   t.equal(counts.closed, 0)
   add(old)
-  await clock.advance(CHECK_MS)
+  await clock.advance(CHECK_MS + GRACE_MS)
   t.equal(counts.closed, 1)
 })

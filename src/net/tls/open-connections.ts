@@ -6,15 +6,26 @@
 //   two certificates, as in the middle of a copy, is valid too.
 // - An unreadable revocation list closes nothing, although it refuses every new connection.
 // - An expired certificate closes nothing, since clients with short-lived ones keep their connections.
+// - The connection is first asked to leave. Its owner may have a new certificate already, as in the last round of a
+//   change of the CA. Its calls then finish, and it moves to a new connection without losing a forwarded proposal.
 
-import type { TLSSocket } from 'node:tls'
-import { type Clock, type Logger, type Steps, type Timer, schedulerOf } from '../../env/index.js'
+import type { Socket } from 'node:net'
+import { TLSSocket } from 'node:tls'
+import { type Clock, type Logger, type Steps, type TaskQueue, type Timer, schedulerOf } from '../../env/index.js'
 import { TrustedCas, openCertificateError } from '../../trust/index.js'
 import { remoteAddressText } from '../remote.js'
 import type { RevocationFile } from './revocation-file.js'
 import type { ReloadedFile } from './tls-files.js'
 
 export const CHECK_MS = 1000
+/** Time between asking a connection to leave and closing it. */
+export const GRACE_MS = 2000
+const DISTRUSTED = 'distrusted'
+
+/** Calls `leave` when `socket` is about to be closed for its certificate. */
+export function onDistrusted(socket: Socket, leave: () => void): void {
+  if (socket instanceof TLSSocket) socket.once(DISTRUSTED, leave)
+}
 
 export interface OpenConnectionsOptions {
   readonly cas: ReloadedFile<readonly string[]> | undefined
@@ -42,6 +53,7 @@ interface Connection {
 export class OpenConnections {
   readonly #options: OpenConnectionsOptions
   readonly #connections = new Map<TLSSocket, Connection>()
+  readonly #tasks: TaskQueue
   #count = 0
   #timer: Timer | undefined
   /** The files at the last check. */
@@ -52,6 +64,7 @@ export class OpenConnections {
 
   constructor(options: OpenConnectionsOptions) {
     this.#options = options
+    this.#tasks = schedulerOf(options.clock).queue('background')
   }
 
   /** Follows a connection until it closes. Its handshake was verified with `cas` and the revoked `serials`. */
@@ -63,16 +76,18 @@ export class OpenConnections {
     // A handshake may begin before a file changes, and end after the sweep.
     const applied = this.#applied
     if (applied?.serials !== serials || (applied?.cas ?? cas).digest !== cas.digest) this.#applied = undefined
-    socket.once('close', () => {
-      this.#connections.delete(socket)
-      if (this.#connections.size > 0) return
-      this.#timer?.cancel()
-      this.#timer = undefined
-    })
+    socket.once('close', () => this.#forget(socket))
+  }
+
+  #forget(socket: TLSSocket): void {
+    this.#connections.delete(socket)
+    if (this.#connections.size > 0) return
+    this.#timer?.cancel()
+    this.#timer = undefined
   }
 
   #check(): void {
-    const { cas: caFile, revoked, clock } = this.#options
+    const { cas: caFile, revoked } = this.#options
     const before = this.#seen
     const content = caFile?.()
     const pems = caFile?.isCurrent?.() === false ? undefined : content
@@ -85,7 +100,7 @@ export class OpenConnections {
       return
     this.#isSweeping = true
     this.#applied = trust
-    schedulerOf(clock).queue('background').add(this.#sweep(trust, this.#count))
+    this.#tasks.add(this.#sweep(trust, this.#count))
   }
 
   /** Judges the connections up to `lastNumber`. Later ones may rely on a CA that was added after `trust` was read. */
@@ -105,13 +120,18 @@ export class OpenConnections {
     const hasLostCa = !cas.includes(connection.cas)
     if (hasLostCa || (serials !== undefined && serials !== connection.serials && serials.size > 0)) {
       const error = openCertificateError(socket, { context: connection.context, cas, hasLostCa, revoked: serials })
-      if (error !== undefined) {
-        const fields = { 'remote-addr': remoteAddressText(socket), error }
-        this.#options.logger.info('closed a connection whose certificate is no longer trusted', fields)
-        socket.destroy()
-      }
+      if (error !== undefined) return this.#close(socket, error)
     }
     connection.cas = cas
     connection.serials = serials ?? connection.serials
+  }
+
+  #close(socket: TLSSocket, error: string): void {
+    const { clock, logger } = this.#options
+    const fields = { 'remote-addr': remoteAddressText(socket), error }
+    logger.info('closing a connection whose certificate is no longer trusted', fields)
+    this.#forget(socket)
+    clock.after(GRACE_MS, () => this.#tasks.soon(() => socket.destroy()))
+    socket.emit(DISTRUSTED)
   }
 }
