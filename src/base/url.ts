@@ -4,7 +4,7 @@
 import { isIp, joinHostPort, splitHostPort } from './host-port.js'
 import { type ParseResult, parseFailure, parseSuccess } from './parsed.js'
 import { quote } from './quote.js'
-import { withoutSecrets } from './secrets.js'
+import { REDACTED } from './secrets.js'
 
 /** Parts of a URL. Percent escapes are not decoded. */
 export interface UrlParts {
@@ -30,7 +30,7 @@ export const parseUrl = (text: string): ParseResult<UrlParts> => {
   const why = urlProblem(text, parts)
   if (why === undefined) return parseSuccess(parts)
   // A password with a `/` is taken for the port, so `why` could quote it.
-  const shown = withoutSecrets(text)
+  const shown = text.replace(/:\/\/.*@/s, `://${REDACTED}@`)
   return parseFailure(`parse ${quote(shown)}: ${urlProblem(shown, splitUrl(shown)) ?? 'net/url: invalid userinfo'}`)
 }
 

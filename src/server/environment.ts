@@ -102,6 +102,8 @@ export interface ServerEnvironment {
   readonly witnessStore?: (url: string) => WitnessStore
   /** Wraps the check that admits clients' calls. An embedded member uses it to track and cut watch streams. */
   readonly outerGate?: (gate: CallGate) => CallGate
+  /** Command line for /debug/vars, without secrets. An embedded member has none: the process is another program's. */
+  readonly commandLine?: readonly string[]
   readonly directories: Directories
   readonly lookup: LookupHost
   readonly resolver: Resolver

@@ -31,7 +31,6 @@ export interface ConfigParts {
   readonly authToken: AuthTokenConfig
   readonly cluster: ReadonlyMap<string, readonly ListenUrl[]>
   readonly retention: Retention
-  readonly commandLine: readonly string[]
 }
 
 /** Builds the `ServerConfig`, and appends to `lines` the log lines about values that are unusual or were adjusted. */
@@ -64,7 +63,6 @@ export const buildConfig = (parts: ConfigParts, lines: DeferredLogLine[]): Serve
   const restoreTo = parsePointInTime(settings.get('quorate-restore-to-time'))
   const config: Omit<ServerConfig, 'startFields'> = {
     flags: settings.values(),
-    commandLine: parts.commandLine,
     name,
     dataDir,
     memberDir,

@@ -147,7 +147,7 @@ class Loading {
         }),
       )
     }
-    const config = buildConfig({ settings, logging, commandLine: this.#commandLine, ...start }, lines)
+    const config = buildConfig({ settings, logging, ...start }, lines)
     lines.push(...quotaLogLines(config.quotaConfiguredBytes), ...openTelemetryWarnings(settings, env))
     return { kind: 'run', config, earlyLines: this.#early, lines }
   }

@@ -221,8 +221,6 @@ export interface ServerConfig {
   /** Settings of the audit log; undefined without one. */
   readonly audit: AuditConfig | undefined
   readonly tracing: TracingConfig
-  /** Command line for display, without secrets. For an embedded member it is not that of the process. */
-  readonly commandLine: readonly string[]
   /** Fields of the line `starting an etcd server` that are derived from flags, in order. */
   readonly startFields: Readonly<Record<string, unknown>>
 }

@@ -16,6 +16,7 @@ import {
 import { type ChartHistory } from '../../telemetry/metrics/index.js'
 import type { Member } from '../../member/index.js'
 import { closeResponse, errors, etcdserverpb } from '../../proto/index.js'
+import type { ServerEnvironment } from '../environment.js'
 import { alarmName } from './gauges.js'
 
 /** Key that health checks read; it need not exist. */
@@ -90,7 +91,7 @@ export function clientEndpoints(
   config: ServerConfig,
   member: Member,
   monitoring: MonitoringDeps,
-  env: AccessEnvironment,
+  env: AccessEnvironment & Pick<ServerEnvironment, 'commandLine'>,
   gateway: HttpPathHandler | undefined,
   chartHistory: ChartHistory,
 ): ClientHttpDeps {
@@ -99,7 +100,7 @@ export function clientEndpoints(
     versions: versionsOf(member, () => SERVER_VERSION),
     access: httpAccessOptions(config, env, member),
     debugVars: () => ({
-      commandLine: config.commandLine,
+      commandLine: env.commandLine ?? [],
       fileDescriptorLimit: openFileLimit() ?? 0,
       memory: { ...memoryUsage() },
       raft: {

@@ -1,5 +1,6 @@
 // Runs a server with the given configuration until a signal ends it.
 
+import { shownArguments } from '../../base/index.js'
 import { schedulerOf } from '../../env/index.js'
 import type { DeferredLogLine, LoggingConfig, RunOutcome } from '../../server/config/index.js'
 import {
@@ -121,6 +122,7 @@ function hostOf(
     directories: nodeDirectories,
     lookup: lookupHost,
     resolver: systemResolver,
+    commandLine: shownArguments(process.argv),
     machine: { nodeVersion: process.version, os: goOs(), arch: goArch(), processors: processorCounts() },
     memory: new MemoryBudget(config, processMemory()),
     archives: async () => (await import('./backup/newest.js')).archivesForBootstrap,
