@@ -17,16 +17,20 @@ export interface PasswordFile {
 
 type Files = Pick<FileSystem, 'readOperatorFile'>
 
+type Sources = Pick<ServerConfig, 'flags' | 'rootPassword'>
+
+const FLAG = '--quorate-root-password-file'
 const VARIABLE = 'ETCD_ROOT_PASSWORD'
 
 const refused = (error: unknown, source?: string): StartFailed =>
-  new StartFailed(`failed to read ${source === VARIABLE ? VARIABLE : '--quorate-root-password-file'}`, { error })
+  new StartFailed(`failed to read ${source === VARIABLE ? VARIABLE : FLAG}`, { error })
+
+/** Names the setting that has the password, for messages; undefined if the member has none. */
+export const rootPasswordSetting = ({ flags, rootPassword }: Sources): string | undefined =>
+  flags['quorate-root-password-file'] !== '' ? FLAG : rootPassword === '' ? undefined : VARIABLE
 
 /** Returns a function that reads the password anew at each call; undefined if the member has none. */
-export function rootPasswordReader(
-  config: Pick<ServerConfig, 'flags' | 'rootPassword'>,
-  fs: Files,
-): (() => Promise<PasswordFile>) | undefined {
+export function rootPasswordReader(config: Sources, fs: Files): (() => Promise<PasswordFile>) | undefined {
   const path = config.flags['quorate-root-password-file']
   if (path !== '') return () => readRootPassword(fs, path)
   if (config.rootPassword === '') return undefined

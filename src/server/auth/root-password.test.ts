@@ -15,6 +15,7 @@ const start = async (file: string | undefined, stored: string, refusal?: StartFa
   const clock = new HandClock()
   let gauge = (): number => NaN
   const end = watchRootPassword({
+    setting: '--quorate-root-password-file',
     authStore: {
       get enabled() {
         return world.enabled

@@ -10,15 +10,14 @@ import type { PasswordFile } from './password-file.js'
 
 export const CHECK_EVERY_MS = 5_000
 const TASK = 'match the password of root'
-const MISMATCH = '--quorate-root-password-file does not match the password of root'
-const REMEDY = 'put the password that the data has into the file, or change it with `etcdctl user passwd root`'
-const OFF = 'authentication is off in spite of --quorate-root-password-file: clients need no password'
+const REMEDY = 'put the password that the data has there, or change it with `etcdctl user passwd root`'
 const OFF_REMEDY = 'run `etcdctl user add root`, `etcdctl user grant-role root root` and `etcdctl auth enable`'
-const SPACES = 'the password in --quorate-root-password-file starts or ends with white space, which is part of it'
 
 export interface RootPasswordParts {
   readonly authStore: Pick<AuthStore, 'enabled' | 'user'>
   readonly hasher: Pick<PasswordHasher, 'matches'>
+  /** Name of the flag or variable that `read` takes the password from. */
+  readonly setting: string
   readonly read: () => Promise<Pick<PasswordFile, 'password'> & Partial<PasswordFile>>
   /** Sets the password of root, unless its hash is no longer `hash`. */
   readonly replace: (hash: Uint8Array, password: string) => Promise<void>
@@ -34,7 +33,10 @@ export interface RootPasswordParts {
  * has changed.
  */
 export function watchRootPassword(parts: RootPasswordParts): () => void {
-  const { authStore, hasher, eventHistory, logger } = parts
+  const { authStore, hasher, eventHistory, logger, setting } = parts
+  const mismatch = `${setting} does not match the password of root`
+  const off = `authentication is off in spite of ${setting}: clients need no password`
+  const spaces = `the password in ${setting} starts or ends with white space, which is part of it`
   let compared: { readonly password: string; readonly hash: Uint8Array | undefined } | undefined
   let differs = false
   let remedy = REMEDY
@@ -44,7 +46,7 @@ export function watchRootPassword(parts: RootPasswordParts): () => void {
   parts.metrics.gaugeFrom('quorate_root_password_mismatch', help, () => Number(differs))
 
   const compare = async (): Promise<boolean> => {
-    if (wasEnabled && !authStore.enabled) logger.warn(OFF, { remedy: OFF_REMEDY })
+    if (wasEnabled && !authStore.enabled) logger.warn(off, { remedy: OFF_REMEDY })
     wasEnabled = authStore.enabled
     if (!authStore.enabled) {
       compared = undefined
@@ -62,7 +64,7 @@ export function watchRootPassword(parts: RootPasswordParts): () => void {
       await parts.replace(root.password, password)
       return differs
     }
-    if (matches && password !== password.trim()) logger.warn(SPACES, { event: 'setting' })
+    if (matches && password !== password.trim()) logger.warn(spaces, { event: 'setting' })
     compared = { password, hash }
     return !matches
   }
@@ -71,9 +73,9 @@ export function watchRootPassword(parts: RootPasswordParts): () => void {
     state = 'idle'
     if (found === differs) return
     differs = found
-    if (differs) logger.error(MISMATCH, { remedy })
+    if (differs) logger.error(mismatch, { remedy })
     else logger.info('the password of root and its file no longer conflict')
-    eventHistory.waits(TASK, differs ? `${MISMATCH}: ${remedy}` : undefined)
+    eventHistory.waits(TASK, differs ? `${mismatch}: ${remedy}` : undefined)
   }
   const check = (): void => {
     if (state !== 'idle') return

@@ -7,7 +7,7 @@ import { CHART_SAMPLE_INTERVAL_MS, ChartHistory } from '../../telemetry/metrics/
 import type { Member } from '../../member/index.js'
 import { createGrpcServer } from '../../net/index.js'
 import { openInitialAuth, replaceRootPassword } from '../auth/initial-auth.js'
-import { type PasswordFile, readRootPassword } from '../auth/password-file.js'
+import { type PasswordFile, rootPasswordReader, rootPasswordSetting } from '../auth/password-file.js'
 import { refusalCounter } from '../client-room.js'
 import { LazyGateway } from './gateway.js'
 import { addServerGauges } from '../ports/gauges.js'
@@ -37,11 +37,21 @@ export async function serveClients(
     const { authStore } = member.state
     await untilAborted(env.signal, openInitialAuth({ member, authStore, channel, clock, eventHistory }, rootPassword))
     if (member.isClosing) return undefined
-    const read = (): Promise<PasswordFile> => readRootPassword(env.fs, config.flags['quorate-root-password-file'])
+    const [setting, read] = [rootPasswordSetting(config)!, rootPasswordReader(config, env.fs)!]
     const { hasher } = wiring
     const replace = (hash: Uint8Array, password: string) => replaceRootPassword({ authStore, channel }, hash, password)
     resources.defer(
-      watchRootPassword({ authStore, hasher, read, replace, clock, eventHistory, logger, metrics: env.metrics }),
+      watchRootPassword({
+        authStore,
+        hasher,
+        setting,
+        read,
+        replace,
+        clock,
+        eventHistory,
+        logger,
+        metrics: env.metrics,
+      }),
     )
   }
   const gateway = createGateway(context, invoker, member)

@@ -5,9 +5,10 @@ import { join } from 'node:path'
 import t from 'tap'
 import { startEtcd, startMember } from '#src/index.js'
 import { containing, matches, rejects } from '#support/match.js'
+import { cleanEnvironment } from '../../support/child.js'
 import { programWith } from '../../support/program.js'
 import { quorateCommand } from '../../support/quorate-command.js'
-import { HANG_MS, within } from '../../support/wait.js'
+import { HANG_MS, waitForLog, within } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
 t.test('ETCD_ROOT_PASSWORD closes a new member, also after a crash, and is shown nowhere', async (t) => {
@@ -29,6 +30,19 @@ t.test('ETCD_ROOT_PASSWORD closes a new member, also after a crash, and is shown
   await server.kill()
   await server.restart()
   await check()
+})
+
+t.test('ETCD_ROOT_PASSWORD admits a joining member, and is reported once it no longer matches', async (t) => {
+  const cluster = await new Workbench(t).makeCluster({ size: 1, flags: ['--bcrypt-cost=4'] })
+  const env = { ...cleanEnvironment(), ETCD_ROOT_PASSWORD: 'first' }
+  const first = cluster.members[0]!
+  await first.start({ env })
+  const second = await cluster.prepare()
+  await second.start({ env, initialCluster: cluster.initialCluster(), state: 'join' })
+  const { token } = await first.client.call<{ token: string }>('Auth/Authenticate', { name: 'root', password: 'first' })
+  await first.client.call('Auth/UserChangePassword', { name: 'root', password: 'other' }, { metadata: { token } })
+  await waitForLog(second, 'ETCD_ROOT_PASSWORD does not match the password of root')
+  t.notMatch(second.log, /"first"|=first/)
 })
 
 t.test('a member, the proxy and the gateway refuse before they write a file', async (t) => {
