@@ -56,8 +56,13 @@ const DISCOVERY: Values = { 'discovery-endpoints': ['https://127.0.0.1:3'], 'dis
 
 /** Protects a port, and has no effect without further settings. Templates leave such settings empty. */
 const ofPort = (value: Value, needs: Values, gives: Row['gives']): Row => ({
-  ...{ value, needs, gives },
-  ...{ alone: 'refused', empty: 'starts', mistyped: 'warns', beside: 'refused' },
+  value,
+  needs,
+  gives,
+  alone: 'refused',
+  empty: 'starts',
+  mistyped: 'warns',
+  beside: 'refused',
 })
 /** Narrows what the member accepts wherever it applies. */
 const narrowing = (value: Value, needs: Values, gives: Row['gives']): Row => ({
@@ -70,8 +75,12 @@ const harmless = (value: Value, needs: Values, gives: Row['gives']): Row => ({
   beside: 'ignored',
 })
 const secret = (value: Value, gives: Row['gives']): Row => ({
-  ...{ value, gives },
-  ...{ alone: 'starts', empty: 'refused', mistyped: 'refused', beside: 'refused' },
+  value,
+  gives,
+  alone: 'starts',
+  empty: 'refused',
+  mistyped: 'refused',
+  beside: 'refused',
 })
 
 const ROWS: Partial<Record<FlagName, Row>> = {
