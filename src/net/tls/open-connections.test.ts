@@ -114,7 +114,7 @@ for (const side of ['accepted', 'dialed'] as const) {
     t.equal(await after(0), 'acd')
     lab.revoke('old', 'middle')
     t.equal(await after(2), 'ac')
-    await t.rejects(open('b'), 'nor does it get a new one')
+    await t.rejects(open('b'), /refused|revoked/, 'nor does it get a new one')
     await t.rejects(open('d'))
   })
 

@@ -1,6 +1,7 @@
 // Streams that were opened before `auth enable`: strangers get nothing from after it, and rightful clients miss nothing.
 import { Etcd3 } from 'etcd3'
 import t from 'tap'
+import { rejects } from '#support/match.js'
 import { CertificateLab } from '#support/net/tls/certificates.js'
 import { connect, startEtcd } from '#src/index.js'
 import { openByCurl, openWebsocket } from '../../integration/gateway/streams.js'
@@ -13,7 +14,7 @@ import { secured } from '../../support/secure-cluster.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-const ENDED = /UNAVAILABLE: etcdserver: authentication was enabled/
+const ENDED = { message: /UNAVAILABLE: etcdserver: authentication was enabled/ }
 const ROOT = { name: 'root', password: 'secret' }
 const FAST = ['--bcrypt-cost=4']
 const VALUES = ['before', 'after1', 'after2', 'after3']
@@ -89,7 +90,7 @@ t.test('every stream of a stranger ends, and brings nothing from after it', asyn
   await caller.put('k', 'secret', root)
   await caller.call('v3electionpb.Election/Proclaim', { leader, value: b('secret') }, root)
   keepAlive.send({ ID: lease })
-  for (const stream of [watch, quiet, observe, keepAlive]) await t.rejects(stream.next(), ENDED)
+  for (const stream of [watch, quiet, observe, keepAlive]) await rejects(t, stream.next(), ENDED)
   await t.rejects(proxiedWatch.next(), /UNAVAILABLE: grpc-proxy: cannot resume a watch/)
   for (const stream of json)
     t.match(JSON.stringify((await stream.take(2))[1]), /^{"error":.*authentication was enabled/)
@@ -101,7 +102,7 @@ t.test('every stream of a stranger ends, and brings nothing from after it', asyn
     const toEnd = async (): Promise<void> => {
       while ((await stream.next()) !== undefined);
     }
-    await t.rejects(toEnd(), ENDED)
+    await rejects(t, toEnd(), ENDED)
   }
   // The proxy's lease, after which it would drop the key anyway, lasts for a minute.
   const isRefused = async (): Promise<boolean> => !(await proxied.attempt('KV/Range', { key: b('cached') })).ok
