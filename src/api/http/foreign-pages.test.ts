@@ -45,6 +45,8 @@ const CASES: readonly (readonly [Served, method: string, headers: Record<string,
     ...['http://localhost:8080', 'http://10.0.0.2:8080', 'https://10.0.0.2:2379', 'http://192.0.2.1:2379'],
     ...['http://10.0.0.1:8080', 'http://m1.test:8080', 'http://m1.test.other.test:2379', 'http://listed.test'],
   ].map((origin) => ['never', 'POST', from(origin)] as const),
+  ['if trusted', 'GET', from('http://other.test'), '/ui/page.js'],
+  ['never', 'GET', from('http://other.test'), '/ui/history.json'],
   ['never', 'OPTIONS', from('http://other.test')],
   ['never', 'GET', from('http://other.test'), '/health'],
   ...['other.test:2379', '127.0.0.1.other.test', 'localhost.other.test', '*'].flatMap((Host) => [

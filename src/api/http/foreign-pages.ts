@@ -33,6 +33,11 @@ const LOGGED_MAX = 32
 const SITE_LENGTH_MAX = 300
 /** Probes may pose as browsers, and a refusal would get the member restarted. These paths show only its health. */
 const PROBE = /^\/(?:health|livez|readyz)(?:\?|$)/
+/**
+ * Scripts of the status page, which hold no data. A browser asks for them with `Origin`, so behind a proxy that replaces
+ * `Host` the page would stay blank, and could not name the value for `--cors`.
+ */
+const PAGE_SCRIPT = /^\/ui\/[\w-]+\.js$/
 
 /** Passes a request to `respond` unless it comes from a foreign page. `trusted` is absent on a port without `--cors`. */
 export function refusingForeignPages(logger: Logger, respond: HttpHandler, trusted?: TrustedPages): HttpHandler {
@@ -54,7 +59,8 @@ export function refusingForeignPages(logger: Logger, respond: HttpHandler, trust
     if (page === undefined) return refuse(request, response)
     if (isOwnPage(page, request, trusted)) return respond(request, response)
     if (trusted === undefined) return refuse(request, response)
-    if (isListed(page, trusted)) return respond(request, response)
+    const isScript = request.method === 'GET' && PAGE_SCRIPT.test(request.url ?? '')
+    if (isScript || isListed(page, trusted)) return respond(request, response)
     isMemberAddress(page, trusted)
       .then((isMember) => {
         if (!request.socket.destroyed) (isMember ? respond : refuse)(request, response)
