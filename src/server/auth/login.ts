@@ -1,6 +1,5 @@
 // Sets up authentication from the flags: the kind of tokens and the hashing of passwords.
 
-import { createRequire } from 'node:module'
 import type { ServerEnvironment } from '../environment.js'
 import {
   type Bcrypt,
@@ -9,12 +8,12 @@ import {
   type AuthTokenProvider,
   noTokens,
   openJwtTokens,
-  toEtcdBcryptHash,
 } from '../../core/auth/index.js'
 import type { ServerConfig } from '../config/index.js'
 import type { LoginParts } from '../../member/index.js'
 import type { WaitingCallMemory } from '../../env/index.js'
 import { cpuLimit } from '../../host/index.js'
+import { hashNow } from '../bootstrap/hash-now.js'
 import { waitingRoomFor } from '../client-room.js'
 import { HashThreads } from './hash-threads.js'
 
@@ -65,10 +64,4 @@ async function openTokens(
     case 'jwt':
       return openJwtTokens(authToken, { clock, logger, readFile: (path) => fs.readOperatorFile(path) })
   }
-}
-
-/** Hashes a password synchronously, which blocks the event loop. Each member picks its own salt, as in etcd 3.4. */
-export function hashNow(password: string, cost: number): Uint8Array {
-  const bcrypt = createRequire(import.meta.url)('@node-rs/bcrypt') as Pick<typeof import('@node-rs/bcrypt'), 'hashSync'>
-  return toEtcdBcryptHash(bcrypt.hashSync(password, cost))
 }

@@ -31,7 +31,7 @@ import {
 import type { CompactionObserver, IndexRebuilder } from '../../core/mvcc/index.js'
 import type { MemberRecord } from '../../proto/index.js'
 import { databaseIn } from '../../storage/index.js'
-import { hashNow } from '../auth/login.js'
+import { hashNow } from './hash-now.js'
 import type { ServerEnvironment } from '../environment.js'
 import type { Resources } from '../resources.js'
 import type { StartReport } from '../start-report.js'
