@@ -4,7 +4,7 @@
 import { readFileSync } from 'node:fs'
 import t from 'tap'
 import { Violation } from './raft/oracle.js'
-import { RULES, without } from './raft/witness-rules.js'
+import { FILES, RULES, without } from './raft/witness-rules.js'
 import { World, type WorldHooks } from './raft/world.js'
 
 const STEPS = 3000
@@ -24,7 +24,7 @@ function violationOf(seed: number, hooks: WorldHooks): unknown {
 }
 
 t.test('every rule that the code names is taken out', async (t) => {
-  const code = readFileSync(new URL(import.meta.resolve('#src/core/raft/witness.js')), 'utf8')
+  const code = FILES.map((url) => readFileSync(new URL(url), 'utf8')).join('')
   const named = new Set([...code.matchAll(/Rule `([\w-]+)`/g)].map(([, name]) => name))
   t.same([...named].sort(), [...new Set(Object.keys(RULES).map((name) => name.split(',')[0]))].sort())
 })

@@ -32,13 +32,8 @@ export const campaign = (raft: Raft, wish: 'election' | 'transfer'): void => {
   else if (raft.abstainTicks === 0) start(raft, raft.config.preVote ? 'preElection' : 'election')
 }
 
-/**
- * Starts a term that this node means to win with the witness. It asks for no vote: a partner with a longer log would
- * refuse, and end each candidacy before the claim has returned.
- */
-export const campaignForClaim = (raft: Raft): void => {
-  if (mayCampaign(raft) && raft.abstainTicks === 0) raft.becomeCandidate()
-}
+/** Reports whether this node may start a term that it means to win with the witness. */
+export const mayCampaignForClaim = (raft: Raft): boolean => mayCampaign(raft) && raft.abstainTicks === 0
 
 const mayCampaign = (raft: Raft): boolean =>
   raft.role !== 'leader' && raft.promotable && !raft.log.hasUnappliedConfChange

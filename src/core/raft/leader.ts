@@ -275,9 +275,8 @@ export const onMembersChanged = (raft: Raft): void => {
   answerConfirmedReads(raft)
 }
 
-/** Makes this leader a quorum by itself, once it has claimed the witness. Waiting entries and reads proceed. */
-export const goAlone = (raft: Raft, partner: MemberId): void => {
-  raft.isAlone = true
+/** Lets waiting entries and reads proceed, once this leader has claimed the witness and is a quorum by itself. */
+export const onAlone = (raft: Raft, partner: MemberId): void => {
   raft.missesQuorum = false
   raft.peers.get(partner)!.forget(raft.log.lastIndex)
   // Proposals would wait for an election timeout if the leadership was about to go to the missing partner.

@@ -98,8 +98,8 @@ export class Raft {
   ignored: readonly [Map<MemberId, Message>, Map<MemberId, Message>] | undefined
   /** Leader: at the last tick, it had not heard from a quorum since the tick before. Only with `failsOverFast`. */
   missesQuorum = false
-  /** Leader: it holds the claim of the witness, and is a quorum by itself (witness.ts). */
-  isAlone = false
+  /** Term for which this node holds the claim of the witness. Only witness.ts writes it. */
+  claimedTerm: Term = NO_TERM
   /** Ticks for which this node starts no campaign of its own. */
   abstainTicks = 0
   /** Target of a leadership transfer, else NO_MEMBER. */
@@ -185,6 +185,11 @@ export class Raft {
     return this.config.checkQuorum && this.electionElapsed < this.config.electionTicks
   }
 
+  /** Reports whether this node is a quorum by itself. Nobody leads a term twice, so that ends with the leadership. */
+  get isAlone(): boolean {
+    return this.claimedTerm === this.term && this.role === 'leader'
+  }
+
   get committedInTerm(): boolean {
     return this.log.matches(this.log.committed, this.term)
   }
@@ -252,7 +257,6 @@ export class Raft {
     this.leader = NO_MEMBER
     this.suspicion = this.ignored = undefined
     this.missesQuorum = false
-    this.isAlone = false
     this.electionElapsed = 0
     this.heartbeatElapsed = 0
     this.#drawElectionTimeout()

@@ -1,6 +1,13 @@
 // A member's requests to the witness: the one that is on its way, its timeout, and what the last ones have shown.
 
-import type { ClaimCause, RecordRead, WitnessConfig, WitnessRequest, WitnessResponse } from './witness-types.js'
+import type {
+  ClaimCause,
+  RecordRead,
+  WitnessConfig,
+  WitnessRecord,
+  WitnessRequest,
+  WitnessResponse,
+} from './witness-types.js'
 
 /** A member that is alone, or waits for the claim, reads the record this many times as often. */
 const URGENT_POLLS = 6
@@ -13,6 +20,30 @@ export interface Pending {
   readonly request: WitnessRequest
   readonly purpose: Purpose
   readonly tick: number
+}
+
+export const isClaim = (pending: Pending | undefined): pending is Pending & { readonly purpose: ClaimCause } =>
+  pending?.request.kind === 'swap' && !['create', 'release', 'rewrite'].includes(pending.purpose)
+
+/** What the requests have shown, for witness-decision.ts. */
+export interface RequestFacts {
+  readonly hasRead: boolean
+  /** The record as it was last read or written. */
+  readonly record: WitnessRecord | undefined
+  /** It was read, and is not believed to have changed since. */
+  readonly isCurrent: boolean
+  readonly isFailing: boolean
+  /** A swap that was given up could still change the record. */
+  readonly isInDoubt: boolean
+  /** A claim is on its way. */
+  readonly isClaiming: boolean
+  /** No request is on its way, and the pause after a failure is over. */
+  readonly maySend: boolean
+  readonly isPollDue: boolean
+  /** Time since this process has last tried to write the record; Infinity if it never has. */
+  readonly unwrittenPolls: number
+  /** Time for which all reads have shown the same record. */
+  readonly unchangedPolls: number
 }
 
 export class RequestTracker {
@@ -102,27 +133,23 @@ export class RequestTracker {
     return Math.max(this.failures, this.#failedSwaps)
   }
 
-  /** The first failure may only mean that an idle connection was closed, so it causes no pause. */
-  maySend(isUrgent: boolean): boolean {
-    const pauseTicks = Math.min(2 ** (this.setbacks - 1) - 1, this.#pollTicks(isUrgent) / URGENT_POLLS)
-    return this.pending === undefined && this.#ticks - this.#failedTick >= pauseTicks
-  }
-
-  isPollDue(isUrgent: boolean): boolean {
-    return this.#ticks - this.#readTick >= this.#pollTicks(isUrgent)
-  }
-
-  /** Whether this process has never tried to write the record, or not for the time of that many polls. */
-  isUnwrittenFor(polls: number): boolean {
-    return this.#ticks - this.#writeTick >= polls * this.#config.pollTicks
-  }
-
-  /** Whether the reads of that many polls have all shown the same record. */
-  isUnchangedFor(polls: number): boolean {
-    return this.#readTick - this.#changedTick >= polls * this.#config.pollTicks
-  }
-
-  #pollTicks(isUrgent: boolean): number {
-    return this.#config.pollTicks / (isUrgent ? URGENT_POLLS : 1)
+  /** `isUrgent` shortens the pauses. */
+  facts(isUrgent: boolean): RequestFacts {
+    const { pollTicks } = this.#config
+    const periodTicks = pollTicks / (isUrgent ? URGENT_POLLS : 1)
+    // The first failure may only mean that an idle connection was closed, so it causes no pause.
+    const pauseTicks = Math.min(2 ** (this.setbacks - 1) - 1, periodTicks / URGENT_POLLS)
+    return {
+      hasRead: this.seen !== undefined,
+      record: this.seen?.record,
+      isCurrent: this.seen !== undefined && !this.isStale,
+      isFailing: this.failures > 0,
+      isInDoubt: this.isInDoubt,
+      isClaiming: isClaim(this.pending),
+      maySend: this.pending === undefined && this.#ticks - this.#failedTick >= pauseTicks,
+      isPollDue: this.#ticks - this.#readTick >= periodTicks,
+      unwrittenPolls: (this.#ticks - this.#writeTick) / pollTicks,
+      unchangedPolls: (this.#readTick - this.#changedTick) / pollTicks,
+    }
   }
 }

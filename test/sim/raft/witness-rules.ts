@@ -19,7 +19,9 @@ export interface Rule {
 }
 
 const never = (condition: RegExp): Rule['edits'][number] => [condition, '(false)']
-const NO_FRESH_ENTRY: Rule['edits'] = [[/raft\.appendFirstOfTerm\(\);/, '']]
+const NO_FRESH_ENTRY: Rule['edits'] = [
+  [/(?<=freshIndex = )this\.#appendEmpty\(\)/, '(raft.wantAppendToAll(), raft.log.lastIndex)'],
+]
 
 const PAIR = { voters: 2, confChanges: 0, spurts: 30, proposals: 60 }
 const CHANGING = { spurts: 30, confChanges: 6, witnessTrouble: 0, partitions: 2, proposals: 60 }
@@ -44,16 +46,16 @@ const IDLE_THIRD_MEMBER = {
 }
 
 export const RULES: Readonly<Record<string, Rule>> = {
-  holder: { seed: 2, options: CUT, edits: [never(/\(record\.holder !== 'free' && record\.holder !== raft\.id\)/)] },
+  holder: { seed: 2, options: CUT, edits: [never(/\(record\.holder !== 'free' && record\.holder !== self\)/)] },
   ticket: {
     seed: 912,
     options: CHANGING,
-    edits: [never(/\(this\.#ticket\?\.partner !== this\.#partner\(\) \|\| this\.#ticket\.id !== record\.id\)/)],
+    edits: [never(/\(ticket\?\.partner !== partner \|\| ticket\.id !== record\.id\)/)],
   },
   settled: {
     seed: 354,
     options: CHANGING,
-    edits: [[/this\.#changedAt <= log\.applied && log\.pendingSnapshot === undefined/, 'true']],
+    edits: [[/facts\.changedAt <= facts\.applied && !facts\.hasPendingSnapshot/, 'true']],
   },
   erase: {
     seed: 28,
@@ -74,34 +76,31 @@ export const RULES: Readonly<Record<string, Rule>> = {
       }
     },
   },
-  'current-offer': { seed: 4877, options: CHANGING, edits: [[/offer\.index >= this\.#changedAt/, 'true']] },
+  'current-offer': { seed: 4877, options: CHANGING, edits: [[/offer\.index >= facts\.changedAt/, 'true']] },
   offer: {
     seed: 20,
     options: { ...PAIR, crashes: 3, flagChanges: 40, witnessTrouble: 0 },
-    edits: [never(/\(!this\.#hasPartnerTicket\(\)\)/)],
+    edits: [never(/\(!hasPartnerTicket\(facts\)\)/)],
   },
   'caught-up': {
     seed: 6,
     options: CUT,
-    edits: [[/Math\.min\(log\.stable, peers\.get\(this\.#partner\(\)\)\.match\) >= log\.committed/, 'true']],
+    edits: [[/Math\.min\(facts\.stable, facts\.partnerMatch\) >= facts\.committed/, 'true']],
   },
   'later-term': {
     seed: 6,
     options: CUT,
-    edits: [
-      never(/\(record\.term > term\)/),
-      [/this\.#raft\.term < term \|\| this\.#raft\.log\.lastIndex < index/, 'false'],
-    ],
+    edits: [never(/\(record\.term > facts\.term\)/), [/term < record\.term \|\| lastIndex < record\.index/, 'false']],
   },
   'stop-first': {
     seed: 6,
     options: LATE_REQUESTS,
     edits: [
-      [/if \(isAlone\)\s+return false;/, ''],
-      [/if \(pending\.purpose === 'release'\)/, "if (pending.purpose === 'release' && !(raft.isAlone = false))"],
+      [/if \(facts\.isAlone\)\s+return false;/, ''],
+      [/if \(pending\.purpose === 'release'\)/, "if (pending.purpose === 'release' && !this.#setClaim(undefined))"],
     ],
   },
-  'own-vote': { seed: 40, options: CUT, edits: [[/ && raft\.votes\.has\(raft\.id\)/, '']] },
+  'own-vote': { seed: 40, options: CUT, edits: [[/ && facts\.hasOwnVote/, '']] },
   'one-term': {
     seed: 8,
     options: CUT,
@@ -116,7 +115,7 @@ export const RULES: Readonly<Record<string, Rule>> = {
       }
       raft.becomeLeader = () => {
         becomeLeader()
-        raft.isAlone = wasAlone
+        if (wasAlone) raft.claimedTerm = raft.term
       }
     },
   },
@@ -136,16 +135,28 @@ export const RULES: Readonly<Record<string, Rule>> = {
   },
 }
 
-/** Returns hooks for members whose witness lacks the rule. */
+/** The files with rules. The last imports the others. */
+export const FILES = ['witness-decision', 'witness-ticket', 'witness'].map((name) =>
+  import.meta.resolve(`#src/core/raft/${name}.js`),
+)
+
+/** Returns hooks for members whose witness lacks the rule, and the assertions that would stop a run before its harm. */
 export async function without({ edits, tamper }: Rule): Promise<WorldHooks> {
-  const url = import.meta.resolve('#src/core/raft/witness.js')
-  let code = readFileSync(new URL(url), 'utf8')
+  const codes = FILES.map((url) => readFileSync(new URL(url), 'utf8').replace(/^ +invariant\(.*$/gm, ''))
   for (const [text, replacement] of edits) {
-    if (!text.test(code)) throw new Error(`the code of the witness no longer has ${String(text)}`)
-    code = code.replace(text, replacement)
+    const at = codes.findIndex((code) => text.test(code))
+    if (at < 0) throw new Error(`the code of the witness no longer has ${String(text)}`)
+    codes[at] = codes[at]!.replace(text, replacement)
   }
-  code = code.replace(/from '(\.[^']+)'/g, (_, path: string) => `from '${new URL(path, url).href}'`)
-  const changed = (await import(`data:text/javascript,${encodeURIComponent(code)}`)) as { Witness: typeof Witness }
+  const urls = new Map<string, string>()
+  for (const [i, url] of FILES.entries()) {
+    const code = codes[i]!.replace(/from '(\.[^']+)'/g, (_, path: string) => {
+      const { href } = new URL(path, url)
+      return `from '${urls.get(href) ?? href}'`
+    })
+    urls.set(url, `data:text/javascript;base64,${Buffer.from(code).toString('base64')}`)
+  }
+  const changed = (await import(urls.get(FILES.at(-1)!)!)) as { Witness: typeof Witness }
   return {
     makeNode(config: RaftConfig, state: RaftState): RawNode {
       const node = new RawNode({ ...config, witness: undefined }, state)
