@@ -1,7 +1,7 @@
 // Opens and closes the parts of a member in order, and runs its periodic work.
 
 import { NO_MEMBER, type Term } from '../base/index.js'
-import type { Timer } from '../env/index.js'
+import { type Timer, sleep } from '../env/index.js'
 import { errors } from '../proto/index.js'
 import { startCompactor } from './auto-compactor.js'
 import { startAutoDisarm } from './auto-disarm.js'
@@ -16,6 +16,7 @@ import type { MemberOptions, MemberParts } from './member-parts.js'
 import { stopBesidePartner } from './cluster/stop-beside-partner.js'
 
 const HOUSEKEEPING_MS = DISK_TICK_MS
+const WITNESS_CHECK_MS = 20
 const PURGE_PERIOD_MS = 30_000
 
 export class Lifecycle {
@@ -81,6 +82,7 @@ export class Lifecycle {
       this.#timers.push(advanceTicks(this.#parts, this.#options.electionTicks, () => leadership.leader, tick))
     }
     this.#leaseKeeper.open()
+    await this.#awaitWitness()
     // Publishing the member's name and URLs goes through the log, so this also waits for a leader.
     await cluster.publisher.publish()
     if (this.isClosing) return
@@ -90,6 +92,12 @@ export class Lifecycle {
     this.#startUpkeep()
     cluster.corruption.open()
     cluster.downgrades.open()
+  }
+
+  /** Keeps a new or restored cluster from serving while another one keeps the witness's record alive. */
+  async #awaitWitness(): Promise<void> {
+    const { node } = this.#loop.consensus.driver
+    while (!this.isClosing && node.witnessStatus?.mayServe === false) await sleep(this.#parts.clock, WITNESS_CHECK_MS)
   }
 
   #startUpkeep(): void {

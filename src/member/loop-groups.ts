@@ -89,6 +89,8 @@ interface LaterParts {
     /** Consensus asks for a snapshot to send. `StoredLog` and `SpaceGuard` ask whether one is on its way. */
     readonly peerSnapshots: PeerSnapshots
   }
+  /** The witness's record names the history that owns it. */
+  readonly cluster: { readonly history: History }
 }
 
 /** The inputs that all groups share. */
@@ -167,21 +169,26 @@ export function buildConsensusGroup(
     snapshotIndex: () => later.snapshot.peerSnapshots.heldIndex,
     spaceFor: () => later.write.space?.keepsLogFor ?? 'all',
   })
-  const node = startNode(parts, options, {
-    entrySource: storedLog,
-    snapshotSource: (floor) => later.snapshot.peerSnapshots.source(floor),
-    unreadableIndex,
-    isReachable: (id) => network.activeSinceMs(id) !== undefined,
-    rankOf: (id) => later.consensus.placement.rankOf(id),
-    isSlow: () => later.consensus.placement.isSlow,
-    successor: () => later.consensus.placement.successors()[0],
-    tracer: {
-      trace: (event) => {
-        later.consensus.placement.onEvent(event)
-        later.consensus.witness?.onEvent(event)
+  const node = startNode(
+    parts,
+    options,
+    {
+      entrySource: storedLog,
+      snapshotSource: (floor) => later.snapshot.peerSnapshots.source(floor),
+      unreadableIndex,
+      isReachable: (id) => network.activeSinceMs(id) !== undefined,
+      rankOf: (id) => later.consensus.placement.rankOf(id),
+      isSlow: () => later.consensus.placement.isSlow,
+      successor: () => later.consensus.placement.successors()[0],
+      tracer: {
+        trace: (event) => {
+          later.consensus.placement.onEvent(event)
+          later.consensus.witness?.onEvent(event)
+        },
       },
     },
-  })
+    () => later.cluster.history.name,
+  )
   const revocations = new UnappliedRevocations(node)
   const isStoreFull = (): boolean => applier.isWaiting
   const bytesMax = uncommittedBytesMax(options.memory)

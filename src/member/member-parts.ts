@@ -124,8 +124,6 @@ export interface MemberParts extends LoadedState {
   readonly witnessStore?: WitnessStore | undefined
   /** Stores the ticket for the witness; undefined without a witness or a disk. */
   readonly tickets?: TicketStorage | undefined
-  /** Whether the cluster began without data, rather than from a snapshot or from etcd's. */
-  readonly beganEmpty?: boolean
   readonly membershipData: (membership: Membership) => Uint8Array
   /** Plans the database file of snapshots for clients. */
   readonly planDatabaseFile: PlanDatabaseFile

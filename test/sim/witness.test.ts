@@ -211,7 +211,8 @@ const meetsCopy =
     pair.follower.startOnce([...stage.flags('new'), `${WITNESS}-2`])
     pair.leader.startOnce()
     await stage.serving(pair.leader, pair.follower)
-    await sleep(stage, keepsUrl ? 20_000 : 0)
+    // Each write renews the leader's record, whose new versions must not hide that the other one stands still.
+    for (let i = 0; i < (keepsUrl ? 20 : 0); i++) await Promise.all([stage.put(pair.leader, 'k'), sleep(stage, 1000)])
     cutLink(stage, pair)
     await sleep(stage, 10_000)
     assert(pair.leader.ledTerm === 0 || pair.follower.ledTerm === 0, 'both serve')
@@ -253,7 +254,11 @@ await playAll({
       await timed(stage, 100, 'a put', () => stage.call(leader, KV.put, putOf('k')))
       await sleep(stage, 1000)
     }
-    assert(bucket.requests <= 5 * 7, `${bucket.requests} requests in five minutes`)
+    assert(bucket.requests <= 5 * 40, `${bucket.requests} requests in five minutes`)
+    await sleep(stage, 10_000)
+    bucket.requests = 0
+    await sleep(stage, 300_000)
+    assert(bucket.requests <= 5 * 7, `${bucket.requests} requests in five idle minutes`)
   },
 
   async 'the leader serves on when the link is cut, in the same term'(stage) {
@@ -383,7 +388,7 @@ await playAll({
     await stage.serve(follower)
     await stage.put(leader, 'newer')
     await protectedPair(stage)
-    await sleep(stage, 100_000)
+    await sleep(stage, 6000)
     for (const machine of [leader, follower]) machine.kill()
     follower.disks = copy
     follower.start()
@@ -526,33 +531,110 @@ await playAll({
     assert.equal(stage.world.bucket.objects.get('s3://bucket/pair/witness'), foreign)
   },
 
-  async 'two clusters with one prefix do not take turns'(stage) {
-    const { leader } = await startPair(stage)
+  async 'a second pair that has begun while the bucket was down takes the record only when the first is gone'(stage) {
+    const first = await startPair(stage)
+    const { bucket } = stage.world
     const others = [stage.newMachine(), stage.newMachine()]
+    for (const { host } of others) bucket.cut.add(host)
     await Promise.all(others.map((one) => stage.serve(one, [...stage.flags('new', others), WITNESS])))
-    await says(stage, leader, /another cluster has written/)
-    await sleep(stage, 100_000)
+    const { id } = bucket.record!
+    // After an outage of the bucket, the record is old although its owner lives.
+    for (const { host } of stage.world.machines) bucket.cut.add(host)
+    await sleep(stage, 200_000)
+    for (const { host } of others) bucket.cut.delete(host)
+    await says(stage, others[0]!, /another cluster has written/)
+    bucket.cut.clear()
+    await sleep(stage, 200_000)
+    await protectedPair(stage, [first.leader, first.follower])
+    assert.equal(bucket.record!.id, id)
+    for (const machine of [first.leader, first.follower]) machine.kill()
+    await sleep(stage, 180_000)
     await protectedPair(stage, others)
-    await says(stage, leader, /another cluster has written/)
-    for (const machine of others) machine.kill()
-    await sleep(stage, 20 * 60_000)
-    await protectedPair(stage, stage.world.machines.slice(0, 2))
   },
 
   'a copy of the record under another URL does not let both serve': meetsCopy(false),
   'a copy of the record behind another endpoint is noticed': meetsCopy(true),
 
-  async 'a pair whose disks are both reverted is protected again'(stage) {
-    const { leader } = await startPair(stage)
+  async 'a pair whose disks are both reverted waits until one is forced'(stage) {
+    const { leader, follower } = await startPair(stage)
     const { machines } = stage.world
     await sleep(stage, 3000)
     const copies = await Promise.all(machines.map(({ disks }) => disks.copy()))
     for (let i = 0; i < 50; i++) await stage.put(leader, 'newer')
-    await sleep(stage, 100_000)
+    await sleep(stage, 6000)
     for (const machine of machines) machine.kill()
     for (const [i, machine] of machines.entries()) machine.disks = copies[i]!
-    await Promise.all(machines.map((one) => stage.serve(one)))
-    await timed(stage, 3000, 'protection', () => protectedPair(stage))
+    // Without its bucket one of them campaigns, and must not get the other's vote.
+    stage.world.bucket.cut.add(follower.host)
+    for (const machine of machines) machine.startOnce()
+    for (const machine of machines) await servesNothing(stage, machine)
+    stage.world.bucket.cut.clear()
+    await says(stage, follower, /older than the witness records.*stop both members, and force/)
+    await Promise.all(machines.map((one) => one.stop()))
+    await stage.serve(leader, [...leader.flags, '--quorate-force-once=1'])
+    assert.equal(await stage.count(leader, 'before'), 1)
+  },
+
+  async 'an old copy votes for a partner that has the writes, and no bucket'(stage) {
+    const { leader, follower } = await startPair(stage)
+    await sleep(stage, 3000)
+    const copy = await follower.disks.copy()
+    await stage.put(leader, 'newer')
+    await sleep(stage, 6000)
+    for (const machine of [leader, follower]) machine.kill()
+    follower.disks = copy
+    stage.world.bucket.cut.add(leader.host)
+    for (const machine of [leader, follower]) machine.start()
+    assert.equal(await stage.count(follower, 'newer'), 1)
+  },
+
+  async 'a pair restarts within seconds while the bucket is down'(stage) {
+    const { leader, follower } = await startPair(stage)
+    for (const machine of [leader, follower]) machine.kill()
+    for (const { host } of [leader, follower]) stage.world.bucket.cut.add(host)
+    await timed(stage, 8000, 'the start', () => Promise.all([stage.serve(leader), stage.serve(follower)]))
+  },
+
+  async 'a claim does not wait for a renewal that hangs'(stage) {
+    let hangs = false
+    let hasHung = false
+    alterStores(stage, (store) => ({
+      swap: (name, ...rest) => {
+        if (!hangs || hasHung || name !== 'witness') return store.swap(name, ...rest)
+        hasHung = true
+        return new Promise(() => undefined)
+      },
+    }))
+    const { leader, follower } = await startPair(stage)
+    await sleep(stage, 10_000)
+    hangs = true
+    await stage.put(leader, 'k')
+    await stage.until('a renewal', () => hasHung, 10)
+    follower.kill()
+    await timed(stage, 500, 'the pause', () => stage.call(leader, KV.put, putOf('alone')))
+  },
+
+  async 'a restored cluster serves although the store refuses its writes'(stage) {
+    const { leader, follower } = await startPair(stage)
+    const file = await saveSnapshot(stage, leader)
+    for (const machine of [leader, follower]) machine.wipe()
+    alterStores(stage, () => ({ swap: () => Promise.reject(new Error('access denied')) }))
+    await sleep(stage, 180_000)
+    await restoreMember(stage, leader, file, 'restored', [leader])
+    await timed(stage, 3000, 'the start', () => stage.serve(leader, [...stage.flags('new', [leader]), WITNESS]))
+  },
+
+  async 'forcing a cluster leaves the record of another one'(stage) {
+    const { holder } = await leaveAlone(stage)
+    const other = stage.newMachine()
+    await stage.serve(other, stage.flags('new', [other]))
+    await other.stop()
+    const { id } = stage.world.bucket.record!
+    await stage.serve(other, [...other.flags, WITNESS, '--force-new-cluster'])
+    await sleep(stage, 100_000)
+    holder.kill()
+    await sleep(stage, 220_000)
+    assert.equal(stage.world.bucket.record!.id, id)
   },
 
   async 'a pair is protected again after a clone has claimed its record'(stage) {
@@ -566,18 +648,6 @@ await playAll({
     await sleep(stage, 40_000)
     pair.leader.kill()
     await stage.put(pair.follower, 'alone')
-  },
-
-  async 'a member of the old pair does not serve beside a restored cluster of one'(stage) {
-    const { leader, follower } = await startPair(stage)
-    const file = await saveSnapshot(stage, leader)
-    for (const machine of [leader, follower]) machine.kill()
-    leader.wipe()
-    await restoreMember(stage, leader, file, 'restored', [leader])
-    await stage.serve(leader, [...stage.flags('new', [leader]), WITNESS])
-    await sleep(stage, 1000)
-    follower.startOnce()
-    await servesNothing(stage, follower)
   },
 
   async 'an old copy of a removed member does not serve beside the remaining one'(stage) {
@@ -708,13 +778,12 @@ await playAll({
     await servesNothing(stage, holder)
   },
 
-  async 'a leader warns when a pair with the same cluster ID has taken the record'(stage) {
-    const { leader } = await startPair(stage)
-    await sleep(stage, 3000)
-    assert.doesNotMatch(leader.log, /somebody else/)
-    editRecord(stage, /"id":\d+/, '"id":7')
-    await stage.until('a warning', () => leader.log.includes('somebody else has written to the witness'))
-    await protectedPair(stage)
+  async 'a holder serves on when a cluster with the same ID has taken the record'(stage) {
+    const { holder } = await leaveAlone(stage)
+    editRecord(stage, /"owner":"[^"]+","id":\d+/, '"owner":"7-0000000000000007","id":7')
+    await says(stage, holder, /its record .* was deleted or replaced/)
+    await stage.call(holder, KV.put, putOf('k'))
+    assert.equal(stage.world.bucket.record!.id, 7)
   },
 
   async 'a holder warns when its record is deleted'(stage) {
@@ -724,7 +793,7 @@ await playAll({
     assert.match(holder.log, /does not protect.*would not serve after a restart: its record .* was deleted/)
   },
 
-  async 'a founder that starts empty with its first flags leaves the record to its partner'(stage) {
+  async 'a first member that starts empty with its first flags does not serve beside its partner'(stage) {
     const [founder] = (await stage.bootstrapOnce(1, 'new', WITNESS)) as [Machine]
     const partner = stage.newMachine()
     partner.start([...stage.flags('join'), WITNESS])
@@ -732,11 +801,9 @@ await playAll({
     founder.wipe()
     await stage.put(partner, 'alone')
     cutLink(stage, { leader: partner, follower: founder })
-    await stage.serve(founder)
-    await stage.put(founder, 'k')
-    founder.kill()
-    await stage.serve(founder)
+    founder.startOnce()
     await sleep(stage, 10_000)
+    assert(!founder.isServing)
     founder.wipe()
     await stage.call(partner, KV.put, putOf('k'))
     // With the flags that the manual asks for, it heals.
@@ -747,28 +814,6 @@ await playAll({
       await protectedPair(stage)
       assert.equal(await stage.count(founder, 'alone'), 1)
     }
-  },
-
-  async 'a trial restore with the same prefix does not stop the holder'(stage) {
-    const { holder, stale } = await leaveAlone(stage)
-    const stray = stage.newMachine()
-    await restoreMember(stage, stray, await saveSnapshot(stage, holder), 'trial', [stray])
-    await stage.serve(stray, [...stage.flags('new', [stray]), WITNESS])
-    await says(stage, holder, /its record .* was deleted or replaced/)
-    await sleep(stage, 20_000)
-    await stage.call(holder, KV.put, putOf('k'))
-    await stage.serve(stale)
-    await protectedPair(stage, [holder, stale])
-  },
-
-  async 'an idle holder keeps its record from the cluster that had the prefix before'(stage) {
-    await startPair(stage)
-    const others = [stage.newMachine(), stage.newMachine()]
-    await Promise.all(others.map((one) => stage.serve(one, [...stage.flags('new', others), WITNESS])))
-    const { leader, follower } = await protectedPair(stage, others)
-    follower.kill()
-    await sleep(stage, 25 * 60_000)
-    await stage.call(leader, KV.put, putOf('k'))
   },
 
   async 'a claim that lands, but reports a failure, is repeated with pauses'(stage) {

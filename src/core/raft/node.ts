@@ -150,6 +150,7 @@ export class RawNode {
    * here on.
    */
   step(message: Message): void {
+    if (this.witness?.hears(message) === false) return
     step(this.raft, message)
     this.witness?.onMessage(message)
   }
@@ -367,10 +368,8 @@ export class RawNode {
     if (job.snapshot !== undefined) raft.log.onSnapshotStable(job.snapshot.metadata!.index)
     raft.log.onStable(job.mark)
     onOwnAppendDurable(raft)
-    if (job.ownVoteTerm !== NO_TERM) {
-      onOwnVoteDurable(raft, job.ownVoteTerm)
-      this.witness?.advance()
-    }
+    if (job.ownVoteTerm !== NO_TERM) onOwnVoteDurable(raft, job.ownVoteTerm)
+    this.witness?.onAppended(job.ownVoteTerm !== NO_TERM)
     return job.messagesAfterAppend
   }
 

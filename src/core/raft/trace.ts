@@ -34,7 +34,7 @@ export type RaftEvent =
    * `lost`: the record no longer names this member, which was alone. `resigned`: this leader's log has stalled.
    * `replaces`: this leader overwrites a record that somebody else has written.
    */
-  | { readonly kind: 'witness'; readonly step: 'released' | 'lost' | 'resigned' | 'replaces' }
+  | { readonly kind: 'witness'; readonly step: 'released' | 'lost' | 'resigned' }
   | { readonly kind: 'witness'; readonly step: 'claimed'; readonly cause: ClaimCause }
 
 export type ConfChangeRefusal = 'pending' | 'joint' | 'not joint' | 'alone'

@@ -4,24 +4,45 @@
 // The comments name each rule that safety depends on, as in "Rule `holder`". test/sim/raft-witness-rules.test.ts takes
 // each of them out in turn.
 
-import { type ClusterId, type Index, type MemberId, NO_MEMBER, type Term } from '../../base/index.js'
+import {
+  type ClusterId,
+  EARLIER_HISTORY,
+  type HistoryName,
+  type Index,
+  type MemberId,
+  NO_MEMBER,
+  type Term,
+  namesDiffer,
+} from '../../base/index.js'
 import type { WitnessNote } from './dialect.js'
 import type { Role } from './trace.js'
+import { type Message, MessageType } from './pb.js'
 import type { RequestFacts } from './witness-requests.js'
 import type { ClaimCause, Ticket, WitnessRecord, WitnessState } from './witness-types.js'
 
-/** Polls after which the leader writes a newer commit index into the record. */
-const RENEWAL_POLLS = 2
+// Times are in polls of 30 s, unless they are in milliseconds.
+
+/** Time after which the leader writes a newer commit index into the record. A copy of a disk is noticed if it is older. */
+const RENEWAL_POLLS = 1 / 6
+/** Time after which the leader rewrites an unchanged record, which shows that its cluster lives. */
+const KEEP_ALIVE_POLLS = 2
+/** Age from which another cluster's record may be taken: three of those writes are missing. */
+export const ABANDONED_MS = 180_000
+/** Time for which the store must have worked before that. After its outage, the owner needs time to write again. */
+const RECOVERY_POLLS = 1
 /**
- * Polls after which any member rewrites the record, as it does at its start. That shows that it may still write, that
- * its partner sees the same object, and that their cluster lives.
+ * Time after which a follower rewrites the record, as it does at its start. That shows that it may still write, and
+ * that its partner sees the same object.
  */
 const REWRITE_POLLS = 20
+/** Time for which a start waits for the first read. A bucket that is down must not keep a cluster down. */
+const START_POLLS = 1 / 6
 
 export interface WitnessFacts {
   readonly self: MemberId
   readonly clusterId: ClusterId
-  readonly isLoneFounder: boolean
+  /** The name of the cluster's history; undefined until one of its members has served. */
+  readonly owner: HistoryName | undefined
   /** NO_MEMBER unless this member is one of two voters. */
   readonly partner: MemberId
   /** Number of voters; 0 if this member is none, or the configuration is joint. */
@@ -36,6 +57,8 @@ export interface WitnessFacts {
   readonly isAlone: boolean
 
   readonly lastIndex: Index
+  readonly lastTerm: Term
+  readonly hasCommittedInTerm: boolean
   readonly stable: Index
   readonly committed: Index
   readonly applied: Index
@@ -53,6 +76,8 @@ export interface WitnessFacts {
   readonly requests: RequestFacts
   /** A heartbeat or its response has come from the partner since the last read. */
   readonly hasHeardSinceRead: boolean
+  /** `waiting`: this member stands aside. `overdue`: it takes part, although it has not been able to read the record. */
+  readonly startCheck: StartCheck
 
   /** Why this member needs the claim; undefined if it does not, or has it. */
   readonly cause: ClaimCause | undefined
@@ -62,6 +87,9 @@ export interface WitnessFacts {
   readonly isOwnLogStalled: boolean
 }
 
+/** Progress of the check that a member with a ticket has not started on an old copy of its disk. */
+export type StartCheck = 'waiting' | 'overdue' | 'passed'
+
 /** What a node knows only for one role in one term. */
 export interface Tenure {
   /** The partner's last note. `none`: it runs without a witness. */
@@ -70,54 +98,149 @@ export interface Tenure {
   offer?: { readonly id: number; readonly index: Index } | undefined
   /** Leader: an entry that it has appended under the present voters, so that no former voter has it. */
   freshIndex?: Index | undefined
+  /** Leader: an entry that it has appended for its claim, so that no earlier copy of its disk has it. */
+  claimIndex?: Index | undefined
   /** Leader without a partner: it has seen no record that it must replace. */
   hasRetired?: boolean
 }
 
 /** Steps within the node. The next step is chosen at once. */
 export type LocalStep =
-  'end claim' | 'give up ticket' | 'append fresh entry' | 'prepare claim' | 'drop claim' | 'campaign' | 'retire'
+  | 'stand aside'
+  | 'take part'
+  | 'pass check'
+  | 'end claim'
+  | 'lose claim'
+  | 'append claim entry'
+  | 'give up ticket'
+  | 'append fresh entry'
+  | 'prepare claim'
+  | 'drop claim'
+  | 'campaign'
+  | 'retire'
 /** Steps that start a request. `renew` writes a newer index, and `rewrite` only a new nonce. */
 export type RequestStep = 'read' | 'take ticket' | 'create' | 'claim' | 'release' | 'renew' | 'rewrite'
 export type WitnessStep = LocalStep | RequestStep | 'resign' | 'wait'
 
 export function nextStep(facts: WitnessFacts): WitnessStep {
-  if (facts.partner === NO_MEMBER) return stepWithoutPartner(facts)
-  const { requests } = facts
-  const local = localStep(facts)
-  if (local !== undefined) return local
-  if (!requests.maySend) return 'wait'
-  if (!requests.isCurrent) return 'read'
-  return change(facts, requests.record) ?? (requests.isPollDue ? 'read' : 'wait')
+  const { startCheck } = facts
+  const due = dueStartCheck(facts)
+  if (due !== startCheck) return ({ waiting: 'stand aside', overdue: 'take part', passed: 'pass check' } as const)[due]
+  if (startCheck === 'waiting') return withRecord(facts, () => undefined)
+  if (!hasServed(facts)) return withRecord(facts, stepBeforeServing)
+  if (facts.partner !== NO_MEMBER) return localStep(facts) ?? withRecord(facts, change)
+  const mustRetire = facts.role === 'leader' && facts.voters > 0 && isSettled(facts) && facts.tenure.hasRetired !== true
+  return mustRetire ? withRecord(facts, stepWithoutPartner) : 'wait'
 }
+
+type Choice = (facts: WitnessFacts, record: WitnessRecord | undefined) => WitnessStep | undefined
+
+/** Lets `choose` decide once the record is known, and polls if it finds nothing to do. */
+function withRecord(facts: WitnessFacts, choose: Choice): WitnessStep {
+  const { maySend, isCurrent, isPollDue, record } = facts.requests
+  if (!maySend) return 'wait'
+  if (!isCurrent) return 'read'
+  return choose(facts, record) ?? (isPollDue ? 'read' : 'wait')
+}
+
+// --- The start ---
+
+/** Only a start can lose entries. A later record that is ahead of the log is a clone's, and stops nobody. */
+function dueStartCheck(facts: WitnessFacts): StartCheck {
+  const { requests } = facts
+  if (facts.startCheck === 'passed' || facts.ticket === undefined) return 'passed'
+  if (requests.hasRead) return hasLostEntries(facts) ? 'waiting' : 'passed'
+  return requests.runningPolls < START_POLLS ? 'waiting' : 'overdue'
+}
+
+/** A record that this member could claim names only positions that were durable on its disk. */
+function hasLostEntries(facts: WitnessFacts): boolean {
+  const { record } = facts.requests
+  if (facts.startCheck === 'passed' || record === undefined || record.id !== facts.ticket?.id) return false
+  return (record.holder === 'free' || record.holder === facts.self) && isOldLog(facts, record)
+}
+
+/**
+ * Tells whether a member that stands aside may handle a message. With a free record, a partner that has the lost entries
+ * may lead. With its own, the partner may lack writes whatever its log shows, so nothing must make a quorum with it.
+ */
+export function hearsWhileAside(record: WitnessRecord | undefined, { type, index, logTerm }: Message): boolean {
+  if (record?.holder !== 'free' || type === MessageType.MsgTimeoutNow) return false
+  const asksForVote = type === MessageType.MsgVote || type === MessageType.MsgPreVote
+  return !asksForVote || (logTerm >= record.term && index >= record.index)
+}
+
+const hasServed = ({ owner, ticket }: WitnessFacts): boolean => owner !== undefined || ticket !== undefined
+
+/**
+ * A new or restored cluster takes an abandoned record before it serves, or a member of the old pair could serve beside
+ * it. Only a leader that has applied its log knows that the cluster is new, and not just this member's disk.
+ */
+function stepBeforeServing(facts: WitnessFacts, record: WitnessRecord | undefined): WitnessStep | undefined {
+  if (!isForeign(facts, record)) return 'wait'
+  return facts.role === 'leader' && hasCaughtUp(facts) && mayReplace(facts, record) ? 'create' : undefined
+}
+
+const hasCaughtUp = (facts: WitnessFacts): boolean =>
+  facts.hasLeader && facts.hasCommittedInTerm && facts.applied === facts.committed
+
+/** Tells whether the cluster may begin to serve. One that has served never stops for another cluster's record. */
+export function mayServe(facts: WitnessFacts): boolean {
+  const { hasRead, record, runningPolls, ageMs, isCurrent, isInDoubt } = facts.requests
+  if (hasServed(facts)) return true
+  if (!hasRead) return runningPolls >= START_POLLS
+  // A store that refuses to let an abandoned record be taken counts as one that is down.
+  return !isForeign(facts, record) || (ageMs >= ABANDONED_MS && isCurrent && isInDoubt)
+}
+
+// --- The owner ---
+
+/** 0.11.0 writes no owner, also when it rewrites a record. So the ticket is a proof too. */
+function isOwn({ ticket, clusterId, owner }: WitnessFacts, record: WitnessRecord): boolean {
+  if (record.id === ticket?.id) return true
+  return owner !== undefined && record.clusterId === clusterId && !namesDiffer(owner, record.owner ?? EARLIER_HISTORY)
+}
+
+/** The record that a cluster leaves before it serves belongs to nobody. */
+const isForeign = (facts: WitnessFacts, record: WitnessRecord | undefined): boolean =>
+  record !== undefined && !isOwn(facts, record) && (record.holder !== 'new' || record.owner !== undefined)
+
+/** Nobody writes to a record that another cluster keeps alive. */
+const mayReplace = (facts: WitnessFacts, record: WitnessRecord | undefined): boolean =>
+  !isForeign(facts, record) || (facts.requests.ageMs >= ABANDONED_MS && facts.requests.soundPolls >= RECOVERY_POLLS)
+
+const isOwnClaim = ({ ticket, self, term }: WitnessFacts, record: WitnessRecord): boolean =>
+  record.id === ticket?.id && record.holder === self && record.term === term
+
+// --- A cluster that has served ---
 
 function localStep(facts: WitnessFacts): WitnessStep | undefined {
   const { isAlone, role, tenure, cause } = facts
+  const { record } = facts.requests
+  // An operator has forced the partner into a new cluster, or started a clone of this member. Two clusters must not serve.
+  if (isAlone && record !== undefined && isOwn(facts, record) && !isOwnClaim(facts, record)) return 'lose claim'
   if (isAlone && facts.isPartnerBack) return 'end claim'
   // A partner without the witness would elect this member even if it had lost its disk after a claim.
   if (!isAlone && tenure.note === 'none' && (facts.hasStoredTicket || tenure.offer)) return 'give up ticket'
   if (role === 'leader' && facts.isOwnLogStalled && couldPartnerClaim(facts)) return 'resign'
   if (role === 'leader' && tenure.freshIndex === undefined && isSettled(facts)) return 'append fresh entry'
   if (cause === undefined) return facts.isClaimPrepared ? 'drop claim' : undefined
-  return facts.isClaimPrepared ? undefined : 'prepare claim'
+  if (!facts.isClaimPrepared) return 'prepare claim'
+  const needsEntry = role === 'leader' && tenure.claimIndex === undefined
+  return needsEntry && record !== undefined && mayClaim(facts, record) ? 'append claim entry' : undefined
 }
 
 /**
  * The leader of a cluster that is not a pair makes sure, once, that nobody can claim the record. Otherwise a member of
  * an earlier pair would serve beside it: on an old copy of its disk, or because this cluster was restored.
- *
- * A lone founder leaves the record as it is. It may have grown into a pair, lost its disk, and started again with its
- * first flags. The record then belongs to the partner, which has all the data.
  */
-function stepWithoutPartner(facts: WitnessFacts): WitnessStep {
-  const { role, voters, requests, tenure } = facts
-  if (role !== 'leader' || voters === 0 || !isSettled(facts)) return 'wait'
-  if (tenure.hasRetired === true || !requests.maySend || facts.isLoneFounder) return 'wait'
-  if (!requests.isCurrent) return 'read'
-  const { record } = requests
+function stepWithoutPartner(facts: WitnessFacts, record: WitnessRecord | undefined): WitnessStep | undefined {
+  if (record === undefined || record.holder === 'new') return 'retire'
   // A leader of three may have been removed without knowing. The record of the remaining pair is then ahead of its log.
-  const isEarlier = record?.clusterId === facts.clusterId && record.index <= facts.applied
-  return (record?.holder ?? 'new') !== 'new' && (isEarlier || voters === 1) ? 'create' : 'retire'
+  if (isOwn(facts, record)) return record.index <= facts.applied || facts.voters === 1 ? 'create' : 'retire'
+  if (mayReplace(facts, record)) return 'create'
+  // A pair that lives must not lose its record to this cluster at its next power failure.
+  return facts.requests.changes > 0 ? 'retire' : undefined
 }
 
 /** Returns the change of the record or the ticket that is due. */
@@ -128,7 +251,9 @@ function change(facts: WitnessFacts, record: WitnessRecord | undefined): Witness
     // members would otherwise break up their ordinary elections.
     if (role !== 'candidate' && facts.mayCampaign && !requests.isInDoubt) return 'campaign'
     // Rule `own-vote`: a candidate claims only when its term is durable. Otherwise it could lead that term twice.
-    if (role === 'leader' || (role === 'candidate' && facts.hasOwnVote)) return 'claim'
+    if (role === 'candidate' && facts.hasOwnVote) return 'claim'
+    // Rule `synced-claim`: after a crash, a log without the claim's entry would pass for an old copy.
+    if (role === 'leader') return facts.stable >= facts.tenure.claimIndex! ? 'claim' : 'wait'
   }
   if (mayTakeTicket(facts, record)) return 'take ticket'
   if (mayCreate(facts, record)) return 'create'
@@ -138,9 +263,13 @@ function change(facts: WitnessFacts, record: WitnessRecord | undefined): Witness
     return record.holder === 'free' ? 'renew' : 'release'
   if (isAlone && isOld && record.holder === facts.self) return 'renew'
   const isDue =
-    record.id === facts.ticket?.id && (record.holder === 'free' || isAlone) && requests.unwrittenPolls >= REWRITE_POLLS
+    role === 'leader'
+      ? record.holder !== facts.partner && requests.unwrittenPolls >= KEEP_ALIVE_POLLS
+      : record.holder === 'free' && requests.unwrittenPolls >= REWRITE_POLLS
   // An abandoned claim could land at any time, and leave the record held while both members believe it to be free.
-  return isDue || requests.isInDoubt ? 'rewrite' : undefined
+  return (isDue && record.id === facts.ticket?.id) || (requests.isInDoubt && isOwn(facts, record))
+    ? 'rewrite'
+    : undefined
 }
 
 export const durableCommit = ({ committed, stable }: WitnessFacts): Index => Math.min(committed, stable) as Index
@@ -156,8 +285,9 @@ function mayClaim(facts: WitnessFacts, record: WitnessRecord): boolean {
   return !isOldLog(facts, record)
 }
 
-export const isOldLog = ({ term, lastIndex }: WitnessFacts, record: WitnessRecord): boolean =>
-  term < record.term || lastIndex < record.index
+/** A free record names an entry of its term. A candidate claims before it has one. */
+export const isOldLog = ({ term, lastTerm, lastIndex }: WitnessFacts, record: WitnessRecord): boolean =>
+  (record.holder === 'free' ? lastTerm : term) < record.term || lastIndex < record.index
 
 function mayTakeTicket(facts: WitnessFacts, record: WitnessRecord | undefined): boolean {
   const { offer } = facts.tenure
@@ -168,19 +298,10 @@ function mayTakeTicket(facts: WitnessFacts, record: WitnessRecord | undefined): 
 }
 
 function mayCreate(facts: WitnessFacts, record: WitnessRecord | undefined): boolean {
-  if (!isSettledLeader(facts) || facts.isAlone || isOfOtherCluster(facts, record)) return false
+  if (!isSettledLeader(facts) || facts.isAlone || !mayReplace(facts, record)) return false
   if (record !== undefined && record.id === facts.ticket?.id && !isOldLog(facts, record)) return false
   // A leader that was deposed without knowing would replace the claim of its successor, and nobody could serve.
   return facts.hasHeardSinceRead && noteOf(facts) !== undefined
-}
-
-/**
- * A cluster without a ticket replaces any record, as a restored one must. The first cluster takes it back only when it
- * is not in use, or the two would take turns.
- */
-function isOfOtherCluster({ ticket, clusterId, requests }: WitnessFacts, record: WitnessRecord | undefined): boolean {
-  if (ticket === undefined || record === undefined || record.clusterId === clusterId) return false
-  return requests.unchangedPolls < (record.holder === 'new' ? 1 : 2 * REWRITE_POLLS)
 }
 
 function mayRelease(facts: WitnessFacts, record: WitnessRecord): boolean {
@@ -235,12 +356,14 @@ export function stateOf(facts: WitnessFacts): WitnessState {
   const { note, offer } = facts.tenure
   const { record } = requests
   const isLeader = facts.role === 'leader'
+  if (requests.hasRead && hasCaughtUp(facts) && !mayServe(facts)) return 'waits for other cluster'
+  if (hasLostEntries(facts)) return 'lost entries'
   if (partner === NO_MEMBER) return 'resting'
   if (facts.isAlone) return 'alone'
   if (note === 'none') return 'partner lacks witness'
   if (isLeaderAlone(facts)) return 'held by partner'
   if (requests.isFailing) return 'requests fail'
-  if (isOfOtherCluster(facts, record)) return 'other cluster'
+  if (hasServed(facts) && isForeign(facts, record)) return 'other cluster'
   const isOther = offer?.id !== record?.id || (ticket === undefined && seesOtherVersion(facts) && note?.nonce !== 0)
   if (!isLeader && offer !== undefined && isOther) return 'other record'
   if (record?.holder === partner) return 'held by partner'

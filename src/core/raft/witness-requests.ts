@@ -42,8 +42,14 @@ export interface RequestFacts {
   readonly isPollDue: boolean
   /** Time since this process has last tried to write the record; Infinity if it never has. */
   readonly unwrittenPolls: number
-  /** Time for which all reads have shown the same record. */
-  readonly unchangedPolls: number
+  /** Time since the last failure; Infinity without one. */
+  readonly soundPolls: number
+  /** Time since the start. */
+  readonly runningPolls: number
+  /** Age of the record when it was read. */
+  readonly ageMs: number
+  /** Number of reads that have shown a write of somebody else. */
+  readonly changes: number
 }
 
 export class RequestTracker {
@@ -55,6 +61,8 @@ export class RequestTracker {
   isStale = true
   /** Failures in a row. */
   failures = 0
+  /** See `RequestFacts.changes`. */
+  changes = 0
   readonly #config: WitnessConfig
   /** The tag of a swap that has not succeeded, or '' for none. It may still do so while the witness has that tag. */
   #doubtfulTag: string | undefined
@@ -65,9 +73,8 @@ export class RequestTracker {
   #ticks = 0
   #swapTicks = 0
   #readTick = 0
-  #changedTick = 0
   #writeTick = -Infinity
-  #failedTick = 0
+  #failedTick = -Infinity
 
   constructor(config: WitnessConfig) {
     this.#config = config
@@ -107,7 +114,7 @@ export class RequestTracker {
       this.#failedNonce = request.record.nonce
       // Also after a failure: a rewrite that lands all the same would otherwise be due again at once.
       this.#writeTick = this.#ticks
-      if (response === 'done') this.seen = { tag: undefined, record: request.record }
+      if (response === 'done') this.seen = { tag: undefined, record: request.record, ageMs: 0 }
     }
     if (typeof response === 'object') this.#onRead(response)
     // A read that succeeds must not hide that writes fail. Both would then be repeated without a pause.
@@ -116,7 +123,7 @@ export class RequestTracker {
   }
 
   #onRead(read: RecordRead): void {
-    if (read.tag !== this.seen?.tag) this.#changedTick = this.#ticks
+    if (this.seen !== undefined && read.record?.nonce !== this.seen.record?.nonce) this.changes++
     if ((read.tag ?? '') !== this.#doubtfulTag) this.#doubtfulTag = undefined
     if (!this.isInDoubt && read.record?.nonce !== this.#failedNonce) this.#failedSwaps = 0
     this.seen = read
@@ -149,7 +156,10 @@ export class RequestTracker {
       maySend: this.pending === undefined && this.#ticks - this.#failedTick >= pauseTicks,
       isPollDue: this.#ticks - this.#readTick >= periodTicks,
       unwrittenPolls: (this.#ticks - this.#writeTick) / pollTicks,
-      unchangedPolls: (this.#readTick - this.#changedTick) / pollTicks,
+      soundPolls: (this.#ticks - this.#failedTick) / pollTicks,
+      runningPolls: this.#ticks / pollTicks,
+      ageMs: this.seen?.ageMs ?? 0,
+      changes: this.changes,
     }
   }
 }

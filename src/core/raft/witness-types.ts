@@ -1,16 +1,18 @@
 // The data of the witness: its record, a member's ticket, and the requests that the member carries out for it.
 
-import type { ClusterId, Index, MemberId, Term } from '../../base/index.js'
+import type { ClusterId, HistoryName, Index, MemberId, Term } from '../../base/index.js'
 
 /** Content of the witness. */
 export interface WitnessRecord {
   readonly clusterId: ClusterId
+  /** Tells clusters with equal flags apart. Undefined from a cluster that has not served yet, and from 0.11.0. */
+  readonly owner: HistoryName | undefined
   /** Random and above 0. It stays the same until a leader replaces the whole record. */
   readonly id: number
   readonly term: Term
   /** The member that may go on alone. `free`: either member may claim the record. `new`: neither may. */
   readonly holder: MemberId | 'free' | 'new'
-  /** An index that was committed when the record was written. A shorter log is an old copy, and must not claim. */
+  /** An index that is durable on each member that may claim the record. A shorter log is an old copy. */
   readonly index: Index
   /** Random and above 0; new with each write. */
   readonly nonce: number
@@ -26,8 +28,8 @@ export interface Ticket {
 
 export interface WitnessConfig {
   readonly clusterId: ClusterId
-  /** Whether the cluster began empty, and has never had another member than this one. */
-  readonly isLoneFounder: () => boolean
+  /** Returns the name of the cluster's history; undefined until one of its members has served. */
+  readonly owner: () => HistoryName | undefined
   /** Ticks between two reads of the record while nothing happens. */
   readonly pollTicks: number
   /** Ticks after which a request is given up. Repeated failures lengthen it. */
@@ -41,10 +43,12 @@ export type WitnessRequest =
   /** Makes the commit index of all earlier append jobs durable, and after that the ticket. */
   | { readonly kind: 'save'; readonly ticket: Ticket }
 
-/** Result of a read. Both fields are undefined if there is no record. */
+/** Result of a read. `tag` and `record` are undefined if there is no record. */
 export interface RecordRead {
   readonly tag: string | undefined
   readonly record: WitnessRecord | undefined
+  /** Time since the record was written, by the store's clock. */
+  readonly ageMs: number
 }
 
 /** After `failed`, a request may still take effect at any time. A swap whose tag no longer matches fails too. */
@@ -71,6 +75,10 @@ export type WitnessState =
   /** The leader offers a record that this member's store does not have. */
   | 'other record'
   | 'other cluster'
+  /** This cluster has never served, and does not while another one keeps the record alive. */
+  | 'waits for other cluster'
+  /** The record shows that this member has started on an old copy of its disk. It neither votes nor serves. */
+  | 'lost entries'
   | 'old log'
   | 'no ticket'
 
@@ -80,6 +88,8 @@ export interface WitnessStatus {
   readonly partner: MemberId
   /** Whether the last request has failed. A member that is alone stays so. */
   readonly isFailing: boolean
+  /** False while the cluster must not begin to serve. */
+  readonly mayServe: boolean
   readonly hasTicket: boolean
   /** Whether the last read has shown the record on the ticket. A member that is alone stays so without it. */
   readonly hasRecord: boolean

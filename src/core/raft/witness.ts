@@ -24,12 +24,15 @@ import { PartnerWatch } from './partner-watch.js'
 import {
   type LocalStep,
   type RequestStep,
+  type StartCheck,
   type Tenure,
   type WitnessFacts,
   durableCommit,
+  hearsWhileAside,
   isLeaderAlone,
   isOldLog,
   isSettledLeader,
+  mayServe,
   nextStep,
   stateOf,
 } from './witness-decision.js'
@@ -64,6 +67,7 @@ export class Witness {
   #tenure: CurrentTenure
   #hasHeardSinceRead = false
   #isClaimPrepared = false
+  #startCheck: StartCheck = 'passed'
 
   constructor(raft: Raft, config: WitnessConfig, { ticket, entries }: RaftState) {
     this.#raft = raft
@@ -73,6 +77,7 @@ export class Witness {
     this.#tenure = { term: raft.term, isLeader: false }
     this.#ticket = new TicketKeeper(raft, ticket, () => this.#onErased())
     this.#ticket.recover(entries)
+    if (this.#ticket.held !== undefined) this.#setStartCheck('waiting')
   }
 
   // --- Events ---
@@ -98,6 +103,11 @@ export class Witness {
     if (tenure.differingTicks > DIFFERING_POLLS * this.#config.pollTicks && this.#ticket.stored) this.#ticket.erase()
   }
 
+  /** Tells whether Raft may handle the message. */
+  hears(message: Message): boolean {
+    return this.#startCheck !== 'waiting' || hearsWhileAside(this.#requests.seen?.record, message)
+  }
+
   /** Called after Raft has handled the message. */
   onMessage(message: Message): void {
     const raft = this.#raft
@@ -115,7 +125,7 @@ export class Witness {
     const isNews = differs && note.nonce !== before?.nonce
     if (isNews) this.#requests.isStale = true
     tenure.differs = differs && !isNews && !tenure.isLeader && this.#nonce() !== 0
-    if (!tenure.differs) tenure.differingTicks = 0
+    if (!differs) tenure.differingTicks = 0
     tenure.note = note ?? 'none'
     this.#hasHeardSinceRead = true
     this.#watch.isStopping = tenure.isLeader && note?.isSingle === true
@@ -135,6 +145,11 @@ export class Witness {
     this.#ticket.onWrite(entries, snapshotIndex)
   }
 
+  /** Called when an append job is durable. */
+  onAppended(hasVote: boolean): void {
+    if (hasVote || this.#isClaimPrepared) this.advance()
+  }
+
   /** Called when the configuration change at `index` has been applied. */
   onMembersChanged(index: Index): void {
     this.#now().freshIndex = undefined
@@ -150,10 +165,12 @@ export class Witness {
   }
 
   onResponse(request: WitnessRequest, response: WitnessResponse): void {
-    const { pending } = this.#requests
+    const { pending, changes } = this.#requests
     // Rule `one-request`: a late success means nothing. This member may have released the record since.
     if (pending?.request !== request) return
     this.#requests.end(pending, response)
+    // The leader's writes arrive in this store. Under load, a slow member may never see the newest one.
+    if (this.#requests.changes > changes) this.#now().differingTicks = 0
     if (typeof response === 'object') this.#onRead(response.record)
     else if (response === 'done' && request.kind === 'save') this.#ticket.held = request.ticket
     else if (response === 'done' && request.kind === 'swap') this.#onSwapped(pending, request.record)
@@ -163,19 +180,10 @@ export class Witness {
   #onRead(record: WitnessRecord | undefined): void {
     const raft = this.#raft
     this.#hasHeardSinceRead = false
-    if (record === undefined) return
-    const isOwn = record.id === this.#ticket.held?.id
-    // Nobody can claim such a record. It may come from a trial restore, which must not stop the cluster that serves.
-    const isStray = record.holder === 'new' && record.clusterId !== this.#config.clusterId
-    // An operator has forced the partner into a new cluster, restored a pair, or started a clone of this member. Two
-    // clusters must not serve.
-    if (raft.isAlone && !isStray && !(isOwn && record.holder === raft.id && record.term === raft.term)) {
-      this.#setClaim(undefined)
-      raft.trace({ kind: 'witness', step: 'lost' })
-    }
-    // The record is ahead of this log: both disks were reverted, a clone has claimed, or this leader is deposed. Only in
-    // the last case can it commit no further entry. Otherwise it then replaces the record.
-    if (isOwn && isOldLog(this.#facts(), record) && !raft.isAlone) this.#now().freshIndex = undefined
+    // The record is ahead of this log: a clone has written it, or this leader is deposed. Only in the last case can it
+    // commit no further entry. Otherwise it then replaces the record.
+    if (record === undefined || record.id !== this.#ticket.held?.id || raft.isAlone) return
+    if (isOldLog(this.#facts(), record)) this.#now().freshIndex = undefined
   }
 
   #onSwapped(pending: Pending, record: WitnessRecord): void {
@@ -260,6 +268,16 @@ export class Witness {
     const raft = this.#raft
     const tenure = this.#now()
     switch (step) {
+      case 'stand aside':
+        raft.becomeFollower(raft.term, NO_MEMBER)
+        return this.#setStartCheck('waiting')
+      case 'take part':
+        return this.#setStartCheck('overdue')
+      case 'pass check':
+        return this.#setStartCheck('passed')
+      case 'lose claim':
+        this.#setClaim(undefined)
+        return raft.trace({ kind: 'witness', step: 'lost' })
       case 'end claim':
         return this.#setClaim(undefined)
       case 'give up ticket':
@@ -270,11 +288,11 @@ export class Witness {
       case 'append fresh entry':
         tenure.freshIndex = this.#appendEmpty()
         return
-      case 'prepare claim':
-        this.#isClaimPrepared = true
-        // A follower looks again before it starts a term. That term would later depose a leader that has claimed already.
-        if (!tenure.isLeader) this.#requests.isStale = true
+      case 'append claim entry':
+        tenure.claimIndex = this.#appendEmpty()
         return
+      case 'prepare claim':
+        return this.#prepareClaim(tenure)
       case 'drop claim':
         this.#isClaimPrepared = false
         return
@@ -286,6 +304,28 @@ export class Witness {
     }
   }
 
+  #setStartCheck(check: StartCheck): void {
+    if (check === 'waiting') this.#raft.abstainTicks = Infinity
+    else if (this.#startCheck === 'waiting') {
+      this.#raft.abstainTicks = 0
+      // It has listened to nobody so far. Two members that start together would otherwise both claim, and not elect.
+      this.#watch.onLeaderHeard()
+    }
+    this.#startCheck = check
+  }
+
+  #prepareClaim(tenure: CurrentTenure): void {
+    const requests = this.#requests
+    this.#isClaimPrepared = true
+    // A member that sends, but receives nothing, would claim and never serve. And a follower that started a term without
+    // looking would later depose a leader that has claimed already.
+    requests.isStale = true
+    // A renewal that hangs would prolong the pause by its timeout.
+    if (tenure.isLeader && requests.pending?.purpose === 'rewrite') requests.end(requests.pending)
+    // An entry that is still uncommitted stays: a slow disk interrupts the need, and would never catch up with new ones.
+    if (tenure.claimIndex !== undefined && tenure.claimIndex <= this.#raft.log.committed) tenure.claimIndex = undefined
+  }
+
   #appendEmpty(): Index {
     const raft = this.#raft
     raft.appendFirstOfTerm()
@@ -294,7 +334,7 @@ export class Witness {
   }
 
   #request(step: RequestStep, facts: WitnessFacts): void {
-    const { self, partner, term, applied, clusterId, ticket, cause } = facts
+    const { self, partner, term, applied, clusterId, cause, tenure } = facts
     const index = durableCommit(facts)
     const record = facts.requests.record!
     switch (step) {
@@ -304,15 +344,11 @@ export class Witness {
         this.#ticket.stored = { id: record.id, partner, index: applied }
         return this.#requests.send({ kind: 'save', ticket: this.#ticket.stored }, 'save')
       case 'create': {
-        const old = facts.requests.record
-        // Two pairs with one cluster ID would take turns in silence.
-        if (partner !== NO_MEMBER && old && ticket && old.holder !== 'new' && old.id !== ticket.id)
-          this.#raft.trace({ kind: 'witness', step: 'replaces' })
         const id = drawRecordNumber(this.#raft.config.random)
         return this.#swap('create', { clusterId, id, term, holder: 'new', index })
       }
       case 'claim':
-        return this.#swap(cause!, { ...record, term, holder: self })
+        return this.#swap(cause!, { ...record, term, holder: self, index: tenure.claimIndex ?? record.index })
       case 'release':
         return this.#swap('release', { ...record, term, holder: 'free', index })
       case 'renew':
@@ -322,10 +358,11 @@ export class Witness {
     }
   }
 
-  #swap(purpose: Purpose, next: Omit<WitnessRecord, 'nonce'>): void {
+  #swap(purpose: Purpose, next: Omit<WitnessRecord, 'nonce' | 'owner'>): void {
     // Rule `nonce`: a tag is a hash of the content. If content came back, a late request could match again.
     const nonce = drawRecordNumber(this.#raft.config.random)
-    this.#requests.send({ kind: 'swap', tag: this.#requests.seen!.tag, record: { ...next, nonce } }, purpose)
+    const record = { ...next, owner: this.#config.owner(), nonce }
+    this.#requests.send({ kind: 'swap', tag: this.#requests.seen!.tag, record }, purpose)
   }
 
   // --- Facts ---
@@ -336,12 +373,13 @@ export class Witness {
     const watch = this.#watch
     const partner = this.#partner()
     const progress = raft.peers.get(partner)
+    const owner = this.#config.owner()
     const isHeld = this.#requests.seen?.record?.holder === self
     const cause = progress === undefined || isAlone || this.isStopping ? undefined : watch.claimCause(progress, isHeld)
     return {
       self,
       clusterId: this.#config.clusterId,
-      isLoneFounder: partner === NO_MEMBER && this.#config.isLoneFounder(),
+      owner,
       partner,
       voters: members.voters.includes(self) && members.outgoing.length === 0 ? members.voters.length : 0,
       role: raft.role,
@@ -351,6 +389,8 @@ export class Witness {
       hasOwnVote: raft.votes.has(self),
       isAlone,
       lastIndex: log.lastIndex,
+      lastTerm: log.lastTerm,
+      hasCommittedInTerm: raft.committedInTerm,
       stable: log.stable,
       committed: log.committed,
       applied: log.applied,
@@ -360,8 +400,9 @@ export class Witness {
       ticket: this.#ticket.held,
       hasStoredTicket: this.#ticket.stored !== undefined,
       tenure: this.#now(),
-      requests: this.#requests.facts(progress !== undefined && (isAlone || cause !== undefined)),
+      requests: this.#requests.facts(isAlone || cause !== undefined || owner === undefined),
       hasHeardSinceRead: this.#hasHeardSinceRead,
+      startCheck: this.#startCheck,
       cause,
       isClaimPrepared: this.#isClaimPrepared,
       isPartnerBack: watch.isBack(this.isStopping),
@@ -396,7 +437,14 @@ export class Witness {
     const { ticket, partner, requests } = facts
     const hasTicket = ticket !== undefined
     const hasRecord = hasTicket && requests.record?.id === ticket.id
-    return { state: stateOf(facts), partner, isFailing: requests.isFailing, hasTicket, hasRecord }
+    return {
+      state: stateOf(facts),
+      partner,
+      isFailing: requests.isFailing,
+      mayServe: mayServe(facts),
+      hasTicket,
+      hasRecord,
+    }
   }
 }
 

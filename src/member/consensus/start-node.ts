@@ -1,7 +1,7 @@
 // Creates the Raft node and its `LogRetention` from the log and the backend that a start has recovered.
 
 import { type AppliedPoint, type Membership, confStateOf } from '../../core/apply/index.js'
-import { NO_INDEX, NO_TERM } from '../../base/index.js'
+import { EARLIER_HISTORY, type HistoryName, NO_INDEX, NO_TERM } from '../../base/index.js'
 import type { Random, WitnessStore } from '../../env/index.js'
 import { DEFAULT_LIMITS, RawNode, type RaftConfig } from '../../core/raft/index.js'
 import { type OpenedMemberLog, recoveredCommit } from '../state/bootstrap.js'
@@ -61,12 +61,11 @@ interface NodeParts extends Recovered {
   readonly random: Random
   readonly witnessStore?: WitnessStore | undefined
   readonly tickets?: TicketStorage | undefined
-  readonly beganEmpty?: boolean
 }
 
 /** Creates the Raft node. It starts at the backend's applied index, with the membership as of that index. */
 export function startNode(
-  { openedLog, applied, membership, random, witnessStore, tickets, beganEmpty = false }: NodeParts,
+  { openedLog, applied, membership, random, witnessStore, tickets }: NodeParts,
   options: {
     readonly heartbeatMs: number
     readonly electionTicks: number
@@ -78,6 +77,7 @@ export function startNode(
     RaftConfig,
     'entrySource' | 'snapshotSource' | 'unreadableIndex' | 'isReachable' | 'rankOf' | 'isSlow' | 'successor' | 'tracer'
   >,
+  historyName: () => HistoryName | undefined,
 ): RawNode {
   const { recovered } = openedLog
   return new RawNode(
@@ -96,7 +96,9 @@ export function startNode(
       random,
       witness: witnessStore && {
         clusterId: openedLog.clusterId,
-        isLoneFounder: () => beganEmpty && membership.members().length === 1 && membership.removedIds().length === 0,
+        owner: () =>
+          historyName() ??
+          (membership.members().some(({ clientUrls }) => clientUrls.length > 0) ? EARLIER_HISTORY : undefined),
         pollTicks: Math.ceil(WITNESS_POLL_MS / options.heartbeatMs),
         timeoutTicks: Math.ceil(WITNESS_TIMEOUT_MS / options.heartbeatMs),
       },

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { seededRandom, seedsToRun } from '#support/base.js'
-import { clusterId, index, memberId, term } from '../../base/index.js'
+import { EARLIER_HISTORY, clusterId, index, memberId, term } from '../../base/index.js'
 import { type WitnessRecord, drawRecordNumber } from '../../core/raft/index.js'
 import { decodeRecord, encodeRecord } from './record.js'
 import { decodeTicket, encodeTicket } from './ticket.js'
@@ -15,6 +15,7 @@ t.test('records and tickets come back as written, and no damaged one throws', as
     const holder = random.pick(['free', 'new', self] as const)
     const record: WitnessRecord = {
       clusterId: clusterId(random.uint64()),
+      owner: random.pick([undefined, EARLIER_HISTORY, `${seed}-00000000000000ff` as const]),
       id,
       term: term(seed),
       holder,

@@ -1,11 +1,12 @@
 // The witness's record in its store: one small JSON object.
 //
-//   {"quorateWitness":1,"url":"s3://b/p","cluster":"cdf81819","id":1739,"term":4,"holder":"free","index":812,"nonce":90}
+//   {"quorateWitness":1,"url":"s3://b/p","cluster":"cdf81819","owner":"1769882400-8e9e05c52164694d",
+//    "id":1739,"term":4,"holder":"free","index":812,"nonce":90}
 //
 // `holder` is a member ID in hex, `free` or `new`.
 
 import {
-  type ClusterId,
+  EARLIER_HISTORY,
   NO_INDEX,
   NO_TERM,
   clusterId,
@@ -13,7 +14,9 @@ import {
   index,
   isHexId,
   memberId,
+  namesDiffer,
   parseFields,
+  parseHistoryName,
   term,
 } from '../../base/index.js'
 import { type RecordRead, type WitnessRecord, drawRecordNumber } from '../../core/raft/index.js'
@@ -23,19 +26,37 @@ const RECORD = 'witness'
 const FORMAT = 1
 
 export function encodeRecord(record: WitnessRecord, url: string): Uint8Array {
-  const { id, term, index, nonce } = record
+  const { owner, id, term, index, nonce } = record
   const holder = typeof record.holder === 'string' ? record.holder : hexId(record.holder)
-  const fields = { quorateWitness: FORMAT, url, cluster: hexId(record.clusterId), id, term, holder, index, nonce }
+  const fields = {
+    quorateWitness: FORMAT,
+    url,
+    cluster: hexId(record.clusterId),
+    owner,
+    id,
+    term,
+    holder,
+    index,
+    nonce,
+  }
   return Buffer.from(`${JSON.stringify(fields)}\n`)
 }
 
 /** Returns undefined for anything but a record of this format. */
 export function decodeRecord(bytes: Uint8Array): (WitnessRecord & { readonly url: string }) | undefined {
-  const { quorateWitness, url, cluster, holder, ...numbers } = parseFields(new TextDecoder().decode(bytes))
+  const { quorateWitness, url, cluster, owner, holder, ...numbers } = parseFields(new TextDecoder().decode(bytes))
   const { id, term: ofTerm, index: at, nonce } = numbers
   if (quorateWitness !== FORMAT || !isHexId(cluster) || !isCount(ofTerm) || !isCount(at)) return undefined
   if (typeof url !== 'string' || !isCount(id) || !isCount(nonce) || id === 0 || nonce === 0) return undefined
-  const record = { url, clusterId: clusterId(BigInt(`0x${cluster}`)), id, term: term(ofTerm), index: index(at), nonce }
+  const record = {
+    url,
+    clusterId: clusterId(BigInt(`0x${cluster}`)),
+    owner: parseHistoryName(owner),
+    id,
+    term: term(ofTerm),
+    index: index(at),
+    nonce,
+  }
   if (holder === 'free' || holder === 'new') return { ...record, holder }
   return isHexId(holder) ? { ...record, holder: memberId(BigInt(`0x${holder}`)) } : undefined
 }
@@ -47,10 +68,11 @@ export const isCount = (value: unknown): value is number =>
 /** @throws Error also if the object is not a record. It may be somebody else's, so it is never overwritten. */
 export async function readRecord(store: WitnessStore, signal: AbortSignal): Promise<RecordRead> {
   const object = await store.read(RECORD, signal)
-  if (object === undefined) return { tag: undefined, record: undefined }
+  if (object === undefined) return { tag: undefined, record: undefined, ageMs: 0 }
   const record = decodeRecord(object.bytes)
   // A copy from another location grants nothing: the partner may still use the original.
-  if (record !== undefined) return { tag: object.tag, record: record.url === store.url ? record : undefined }
+  if (record !== undefined)
+    return { tag: object.tag, record: record.url === store.url ? record : undefined, ageMs: object.ageMs }
   throw new Error(`${store.url}/${RECORD} is not a record that this release can read; choose another prefix`)
 }
 
@@ -61,19 +83,20 @@ export const swapRecord = (
   signal: AbortSignal,
 ): Promise<boolean> => store.swap(RECORD, tag, encodeRecord(record, store.url), signal)
 
-/** Replaces the record by one for which no member has a ticket. Resolves with false if another write came between. */
+/**
+ * Replaces the record by one for which no member has a ticket, unless it is another cluster's. Resolves with false if
+ * another write came between.
+ */
 export async function voidRecord(
   store: WitnessStore,
-  cluster: ClusterId,
+  cluster: Pick<WitnessRecord, 'clusterId' | 'owner'>,
   random: Random,
   signal: AbortSignal,
 ): Promise<boolean> {
-  const { tag } = await readRecord(store, signal)
+  const { tag, record } = await readRecord(store, signal)
+  // In doubt it counts as this cluster's: a record that stays would let the former partner serve.
+  if (record && (record.clusterId !== cluster.clusterId || namesDiffer(record.owner, cluster.owner))) return true
+  const owner = record?.owner ?? cluster.owner ?? EARLIER_HISTORY
   const [id, nonce] = [drawRecordNumber(random), drawRecordNumber(random)]
-  return swapRecord(
-    store,
-    tag,
-    { clusterId: cluster, id, term: NO_TERM, holder: 'new', index: NO_INDEX, nonce },
-    signal,
-  )
+  return swapRecord(store, tag, { ...cluster, owner, id, term: NO_TERM, holder: 'new', index: NO_INDEX, nonce }, signal)
 }

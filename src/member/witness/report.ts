@@ -2,7 +2,13 @@
 
 import { type MemberId, hexId } from '../../base/index.js'
 import type { Membership } from '../../core/apply/index.js'
-import type { ClaimCause, RaftEvent, RawNode, WitnessState } from '../../core/raft/index.js'
+import {
+  ABANDONED_MS,
+  type ClaimCause,
+  type RaftEvent,
+  type RawNode,
+  type WitnessState,
+} from '../../core/raft/index.js'
 import type { EventHistory, Logger, Metrics } from '../../env/index.js'
 
 /** Time for which a member may be unprotected without a warning, as it is after each start and change of members. */
@@ -72,11 +78,6 @@ export class WitnessReport {
       eventHistory.did('claimed the witness, and serves alone', { ...fields, cause: CAUSES[event.cause] })
     else if (event.step === 'released') eventHistory.did('released the witness; writes need both members', fields)
     else if (event.step === 'resigned') eventHistory.did('resigned, because the log has stalled', fields)
-    else if (event.step === 'replaces')
-      logger.warn('somebody else has written to the witness; give each cluster its own prefix', {
-        url,
-        event: 'setting',
-      })
     else logger.warn('stopped serving alone, because the record of the witness was replaced', { url, event: 'setting' })
   }
 
@@ -87,6 +88,9 @@ export class WitnessReport {
     const state =
       status.state === 'alone' && (status.isFailing || !status.hasRecord) ? 'alone and failing' : status.state
     if (state !== this.#state) [this.#state, this.#stateSinceMs] = [state, nowMs]
+    const isHeldUp = state === 'waits for other cluster'
+    this.#parts.eventHistory.waits('begin to serve', isHeldUp ? this.#textOf(state) : undefined)
+    if (isHeldUp) return
     this.#isProblem = nowMs - (this.#unprotectedSinceMs ?? nowMs) >= GRACE_MS
     if (state === 'resting' || state === 'protected' || state === 'alone') {
       if (state === 'protected' && this.#unprotectedSinceMs !== undefined)
@@ -128,8 +132,18 @@ export class WitnessReport {
         return `the witness is not used: ${partner} sees another object than ${url}; give both the same URL and endpoint`
       case 'other cluster':
         return `the witness is not used: another cluster has written to ${url}; give each cluster its own prefix`
+      case 'waits for other cluster':
+        return (
+          `another cluster has written to ${url}; give each cluster its own prefix. If that cluster is gone, as before ` +
+          `a restore, this one serves ${ABANDONED_MS / 60_000} minutes after its last write`
+        )
+      case 'lost entries':
+        return (
+          `its data is older than the witness records, so it waits for its newer disk, or for ${partner} with the ` +
+          'newer writes. If those are lost, stop both members, and force a new cluster from one'
+        )
       case 'old log':
-        return `its data is older than the witness records, so it waits for ${partner}`
+        return `a copy of a member has written to ${url}; stop that copy. The leader then replaces the record`
       case 'no ticket':
         return `it has not yet agreed on a record in ${url} with ${partner}; both must run for that`
     }

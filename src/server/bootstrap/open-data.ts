@@ -106,7 +106,7 @@ export async function openData(
   }
   const leaveWitness = async (): Promise<void> => {
     if (witnessStore === undefined) return
-    await takeWitnessFromPartner(witnessStore, openedLog.clusterId, env)
+    await takeWitnessFromPartner(witnessStore, { clusterId: openedLog.clusterId, owner: dataDir.history?.name }, env)
     if (dataDir.isOnDisk) await eraseTicket(dataDir.fs, config.snapDir)
   }
   // This loads a state of its own, which the jump leaves outdated.

@@ -1,6 +1,7 @@
 // The witness at a member's start: the file of its ticket, and the record of a cluster that is forced apart.
 
-import { type ClusterId, errorText } from '../../base/index.js'
+import { errorText } from '../../base/index.js'
+import type { WitnessRecord } from '../../core/raft/index.js'
 import { type FileSystem, type WitnessStore, replaceFile, retry } from '../../env/index.js'
 import { type TicketStorage, voidRecord } from '../../member/index.js'
 import { TICKET_FILE, TICKET_TEMPORARY } from '../../storage/index.js'
@@ -33,7 +34,7 @@ export async function eraseTicket(fs: FileSystem, snapDir: string): Promise<void
  */
 export async function takeWitnessFromPartner(
   store: WitnessStore,
-  clusterId: ClusterId,
+  cluster: Pick<WitnessRecord, 'clusterId' | 'owner'>,
   { clock, random, signal }: Pick<ServerEnvironment, 'clock' | 'random' | 'signal'>,
 ): Promise<void> {
   const late = new AbortController()
@@ -42,7 +43,7 @@ export async function takeWitnessFromPartner(
   const policy = { pauseMs: VOID_PAUSE_MS, timeoutMs: VOID_MS / 2, signal }
   try {
     await retry(clock, policy, async () => {
-      if (!(await voidRecord(store, clusterId, random, late.signal))) throw new Error('another member is changing it')
+      if (!(await voidRecord(store, cluster, random, late.signal))) throw new Error('another member is changing it')
     })
   } catch (cause) {
     signal?.throwIfAborted()

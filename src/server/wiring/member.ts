@@ -419,7 +419,6 @@ export class MemberWiring {
       network,
       witnessStore: this.#context.witnessStore,
       tickets,
-      beganEmpty: dataDir.origin === 'empty',
       login,
       versionMark,
       historyStorage: dataDir.history,

@@ -1,6 +1,6 @@
 // One simulated member: a node with its disk, its state machine, and the queues between them.
 
-import { NO_MEMBER, clusterId, equalBytes, index as toIndex } from '#src/base/index.js'
+import { EARLIER_HISTORY, NO_MEMBER, clusterId, equalBytes, index as toIndex } from '#src/base/index.js'
 import type { Index, MemberId } from '#src/base/index.js'
 import { mix32, type SeededRandom } from '#support/base.js'
 import { decodeConfChange } from '#src/core/raft/index.js'
@@ -22,7 +22,7 @@ export interface Image {
 /** Index, in term 1, of the snapshot from which a cluster starts unless it is bootstrapped. */
 export const FOUNDED_AT = toIndex(2)
 
-export const WITNESS = { clusterId: clusterId(1n), isLoneFounder: () => false, pollTicks: 24, timeoutTicks: 6 }
+export const WITNESS = { clusterId: clusterId(1n), owner: () => EARLIER_HISTORY, pollTicks: 24, timeoutTicks: 6 }
 
 export const EMPTY_IMAGE: Image = { applied: toIndex(0), hash: 0, confState: new ConfState(), removed: [] }
 

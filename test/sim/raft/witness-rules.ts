@@ -46,26 +46,26 @@ const IDLE_THIRD_MEMBER = {
 }
 
 export const RULES: Readonly<Record<string, Rule>> = {
-  holder: { seed: 2, options: CUT, edits: [never(/\(record\.holder !== 'free' && record\.holder !== self\)/)] },
+  holder: { seed: 6, options: CUT, edits: [never(/\(record\.holder !== 'free' && record\.holder !== self\)/)] },
   ticket: {
-    seed: 912,
+    seed: 3142,
     options: CHANGING,
     edits: [never(/\(ticket\?\.partner !== partner \|\| ticket\.id !== record\.id\)/)],
   },
   settled: {
-    seed: 354,
+    seed: 528,
     options: CHANGING,
     edits: [[/facts\.changedAt <= facts\.applied && !facts\.hasPendingSnapshot/, 'true']],
   },
   erase: {
-    seed: 28,
+    seed: 37,
     options: CHANGING,
     edits: [never(/\(endsPair\(decodeConfChange\(type, data\), this\.#raft\.id, ticket\.partner\)\)/)],
   },
   'fresh-entry': { seed: 230, options: IDLE_THIRD_MEMBER, edits: NO_FRESH_ENTRY },
   // The obvious rule against a removed member is not enough: a member can lose its ticket, and then vote for anybody.
   'fresh-entry, even if a member with a ticket votes only for its partner': {
-    seed: 5988,
+    seed: 10392,
     options: IDLE_THIRD_MEMBER,
     edits: NO_FRESH_ENTRY,
     tamper(node) {
@@ -76,9 +76,9 @@ export const RULES: Readonly<Record<string, Rule>> = {
       }
     },
   },
-  'current-offer': { seed: 4877, options: CHANGING, edits: [[/offer\.index >= facts\.changedAt/, 'true']] },
+  'current-offer': { seed: 6202, options: CHANGING, edits: [[/offer\.index >= facts\.changedAt/, 'true']] },
   offer: {
-    seed: 20,
+    seed: 74,
     options: { ...PAIR, crashes: 3, flagChanges: 40, witnessTrouble: 0 },
     edits: [never(/\(!hasPartnerTicket\(facts\)\)/)],
   },
@@ -90,19 +90,27 @@ export const RULES: Readonly<Record<string, Rule>> = {
   'later-term': {
     seed: 6,
     options: CUT,
-    edits: [never(/\(record\.term > facts\.term\)/), [/term < record\.term \|\| lastIndex < record\.index/, 'false']],
+    edits: [
+      never(/\(record\.term > facts\.term\)/),
+      [/\(record\.holder === 'free' \? lastTerm : term\) < record\.term \|\| lastIndex < record\.index/, 'false'],
+    ],
   },
   'stop-first': {
-    seed: 6,
+    seed: 22,
     options: LATE_REQUESTS,
     edits: [
       [/if \(facts\.isAlone\)\s+return false;/, ''],
       [/if \(pending\.purpose === 'release'\)/, "if (pending.purpose === 'release' && !this.#setClaim(undefined))"],
     ],
   },
-  'own-vote': { seed: 40, options: CUT, edits: [[/ && facts\.hasOwnVote/, '']] },
+  'own-vote': { seed: 51, options: CUT, edits: [[/ && facts\.hasOwnVote/, '']] },
+  'synced-claim': {
+    seed: 194,
+    options: { ...CUT, crashes: 4 },
+    edits: [[/facts\.stable >= facts\.tenure\.claimIndex/, 'true']],
+  },
   'one-term': {
-    seed: 8,
+    seed: 93,
     options: CUT,
     edits: [[/record\.term !== raft\.term \|\| /, '']],
     tamper(node) {
@@ -120,11 +128,11 @@ export const RULES: Readonly<Record<string, Rule>> = {
     },
   },
   'one-request': {
-    seed: 83,
+    seed: 87,
     options: LATE_REQUESTS,
     edits: [
       never(/\(pending\?\.request !== request\)/),
-      [/const \{ pending \} = this\.#requests;(?=\s+\/\/ Rule)/, 'const { pending } = request;'],
+      [/const \{ pending, changes \} = this\.#requests;/, 'const { pending, changes } = request;'],
       [/this\.#requests\.unsent = undefined;/, '$& if (request) request.pending = this.#requests.pending;'],
     ],
   },

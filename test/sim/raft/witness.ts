@@ -24,7 +24,7 @@ interface Travelling {
 
 export class SimWitness {
   readonly #world: World
-  readonly #stores: RecordRead[] = [0, 1].map(() => ({ tag: undefined, record: undefined }))
+  readonly #stores: RecordRead[] = [0, 1].map(() => ({ tag: undefined, record: undefined, ageMs: 0 }))
   #travelling: Travelling[] = []
 
   constructor(world: World) {
@@ -66,6 +66,9 @@ export class SimWitness {
     const isAlive = member.up && member.incarnation === one.incarnation
     if (response !== undefined) {
       if (isAlive) world.act(member, () => member.node.onWitnessResponse(request, response))
+      // No disk is reverted here. Such a member would keep its pair down.
+      if (member.up && member.node.witnessStatus?.state === 'lost entries')
+        throw new Violation(`witness: member ${member.id} takes its log for an old copy`)
     } else if (request.kind !== 'save') this.#travel({ ...one, response: this.#serve(one.store, request) })
     else if (isAlive) {
       member.syncedHardState = member.disk.hardState
@@ -89,7 +92,7 @@ export class SimWitness {
     const { record } = request
     this.#world.note(0x3a8, store, () => `store ${store} holds ${textOf(record)}`)
     // Like an ETag, the tag depends only on the content.
-    this.#stores[store] = { tag: textOf(record), record }
+    this.#stores[store] = { tag: textOf(record), record, ageMs: 0 }
     this.check()
     return 'done'
   }

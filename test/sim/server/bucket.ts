@@ -19,6 +19,8 @@ export class Bucket {
   /** Hosts whose packets do not reach the bucket, and hosts whose credentials it refuses. */
   readonly cut = new Set<string>()
   readonly refused = new Set<string>()
+  /** Hosts whose requests arrive, but which get no response. */
+  readonly deaf = new Set<string>()
   roundTripMs = 50
   /**
    * Percent of the swaps that are lost, are held up, arrive twice, or lose their response; each of these. Other requests
@@ -73,7 +75,8 @@ export class Bucket {
         const delayMs = (): number =>
           this.roundTripMs / 2 + (hasTrouble() ? this.#random.below(this.#random.pick(LATE_MS_MAX)) : 0)
         const respond = (settle: () => void): void => {
-          if (!hasTrouble()) timeline.after(delayMs(), () => this.cut.has(host) || clock.run(settle))
+          if (!hasTrouble())
+            timeline.after(delayMs(), () => this.cut.has(host) || this.deaf.has(host) || clock.run(settle))
         }
         const arrive = (): void => {
           this.swapsInFlight -= swaps
