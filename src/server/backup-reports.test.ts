@@ -141,6 +141,14 @@ t.test('lasting trouble is a warning, unless a second archiver is healthy', asyn
   }
 })
 
+t.test('an archiver that writes plain text keeps the time for a retry, and for its restart with keys', async (t) => {
+  for (const next of [{ reasons: ['log_failed', 'unencrypted'] }, STARTING]) {
+    const { run } = setUp()
+    await run(11 * MINUTE, { at: 0, reasons: ['unencrypted'] })
+    t.notMatch((await run(20, { at: 0, ...next })).join(), /backup-failing|backup-behind/)
+  }
+})
+
 t.test('a dismissal ends the warning at all members, until the archiver returns', async (t) => {
   const { members, restart, names, run } = setUp()
   await run(5, { at: 0 })

@@ -100,7 +100,7 @@ export class BackupReports implements BackupListener {
     const now = this.#now()
     // The member measures how long the trouble has lasted. An archiver in a crash loop would always count from zero.
     const last = this.#reports.find(({ archive }) => archive === report.archive)
-    const isLasting = last !== undefined && !isHealthy(last) && !isDismissed(last) && !isHealthy(report)
+    const isLasting = last !== undefined && isTroubled(last) && !isDismissed(last) && isTroubled(report)
     const troubledMs = isLasting ? last.troubledMs + now.atMs - last.atMs : 0
     this.#keep({ ...report, ...now, silentMs: 0, troubledMs, knownMs: 0 })
   }
@@ -236,6 +236,10 @@ export class BackupReports implements BackupListener {
 }
 
 const isHealthy = ({ lagMs, reasons }: ArchiverReport): boolean => lagMs !== undefined && reasons.length === 0
+
+/** Plain text does not count: it can last for weeks, and would use up the grace period of the next failure. */
+const isTroubled = ({ lagMs, reasons }: ArchiverReport): boolean =>
+  lagMs === undefined || reasons.some((reason) => reason !== 'unencrypted')
 
 /**
  * Tells whether the archive `next` has replaced the archive `silent`. It has not if both were written side by side for
