@@ -135,7 +135,7 @@ async function testUnits(t: Test, installation: Installation): Promise<void> {
   })
 
   await t.test('the archiver begins no second archive while its disk is missing, and returns with it', async (t) => {
-    await machine.run(`mv /mnt/backups /mnt/unmounted; systemctl start etcd-backup
+    await machine.run(`mv /mnt/backups /mnt/unmounted; systemctl start etcd etcd-backup
     until journalctl -u etcd-backup | grep 'is gone: mount its disk'; do sleep 1; done`)
     t.equal(await machine.run('test -e /mnt/backups || echo missing'), 'missing')
     await machine.run('mv /mnt/unmounted /mnt/backups')
