@@ -248,7 +248,8 @@ async function story(engine: Engine): Promise<void> {
         engine.docker('exec', await project.container(PLAIN[i]!), 'quorate', ...args.split(' ')),
       inData: (i, script) => project.compose('run', '-T', '--rm', PLAIN[i]!, 'sh', '-ec', script),
       log: async (i) => (await engine.run('docker', 'logs', await project.container(PLAIN[i]!))).stderr,
-      restore: () => project.example(`cp salvaged.db restored.db\n${restore}${three}`, directory),
+      // The other lines of `three` would need a login.
+      restore: () => project.example(`cp salvaged.db restored.db\n${restore}${three.split('\n')[0]}`, directory),
     }
     t.same(await drill(t, site, examplesOf('docs/operating/lost-majority.md', 'sh')), [], 'every block has run')
     await project.compose('stop', ...PLAIN)
