@@ -154,6 +154,7 @@ t.test('lists: URLs and sets are sorted without repetitions, plain lists keep th
     '--host-whitelist=b,a,b',
     '--cors=http://b:1,http://a:1',
     '--client-cert-allowed-hostname=b, a,b',
+    ...['--listen-client-http-urls=https://127.0.0.1:11', '--cert-file=c', '--key-file=k', '--trusted-ca-file=ca'],
   ]
   const { config } = mustRun({ argv })
   t.same(
