@@ -30,7 +30,7 @@ interface Row {
   readonly needs?: Values
   /** Whether the member has what the setting asks for. */
   readonly gives: (found: SetUp) => unknown
-  /** Outcomes without `needs`; with an empty value; with a slip in its variable or key; beside a file that lacks it. */
+  /** Outcomes without `needs`; with an empty value; with a slip in its variable; beside a file that lacks it. */
   readonly alone: 'refused' | 'starts'
   readonly empty: 'refused' | 'starts'
   readonly mistyped: 'refused' | 'warns'
@@ -214,10 +214,13 @@ t.test('the table', { skip: missingOpenssl }, async (t) => {
       }
 
       t.equal(outcomeOf({ argv: [`--${flag}x=${String(row.value)}`] }), 'refused', 'a mistyped flag')
-      for (const given of [{ env: { [`${variable}X`]: String(row.value) } }, { file: fileOf(own, () => `${key}x`) }]) {
+      for (const [given, expected] of [
+        [{ env: { [`${variable}X`]: String(row.value) } }, row.mistyped],
+        [{ file: fileOf(own, () => `${key}x`) }, row.beside === 'refused' ? 'refused' : 'warns'],
+      ] as const) {
         const { kind, earlyLines, lines } = load(given)
         const warns = [...earlyLines, ...lines].some(({ message }) => /unrecognized env|unknown key/.test(message))
-        t.equal(kind === 'exit' ? 'refused' : warns && 'warns', row.mistyped, 'mistyped')
+        t.equal(kind === 'exit' ? 'refused' : warns && 'warns', expected, 'mistyped')
       }
 
       for (const given of [{ argv: argvOf(own) }, { env: envOf(own) }]) {
@@ -304,6 +307,30 @@ t.test('a line that slips out of its section, or ends the file early, is refused
     matches(t, errorOf({ file }), containing(`line ${line}: `))
   t.match(errorOf({ file: ` name: a\n${both}` }), /indented less than the first key.*keep the name and data-dir/)
   t.equal(outcomeOf({ file: `---\nname: a\n${both}---\n# nothing\n` }), 'starts')
+})
+
+t.test('a misspelt key or section is refused if its protection is missing', async (t) => {
+  const [client, peer] = ['client-transport-security', 'peer-transport-security']
+  const both = fileOf({ ...CHECKED, ...PEER_CHECKED })
+  const withKey = (values: Values, section: string, line: string) =>
+    fileOf(values).replace(`${section}:\n`, `${section}:\n  ${line}\n`)
+  for (const [file, remedy] of [
+    [withKey({ ...TLS, ...PEER_TLS }, client, 'trusted-ca-fiel: a'), `trusted-ca-file, indented below ${client}`],
+    [withKey({ ...TLS, ...PEER_TLS }, peer, 'ca-file: a'), `trusted-ca-file, indented below ${peer}`],
+    [withKey(PEER_TLS, peer, 'peer-ca-file: a'), `trusted-ca-file, indented below ${peer}`],
+    [withKey(CHECKED, client, 'allowed-cns: [a]'), `allowed-cn, indented below ${client}`],
+    [withKey(CHECKED, client, `${peer}: {auto-tls: true}`), `auto-tls, indented below ${peer}`],
+    ['client-transport-securty: {cert-file: a}', `cert-file, indented below ${client}`],
+    ['tls: {trusted-ca-file: a}', `trusted-ca-file, indented below ${client}`],
+  ] as const)
+    matches(t, errorOf({ file }), containing(`write it as ${remedy}`))
+  for (const file of [
+    both.replaceAll('  cert-file:', '  ca-file: a\n  peer-ca-file: a\n  client-cert-auht: true\n  cert-file:'),
+    `${client}: {ca-file: '', auto-tsl: false}`,
+    `x-tls: &tls {auto-tls: true}\n${peer}: *tls\n${fileOf(PEER_HTTPS)}`,
+    'discovery-config: {client: {secure: {key-file: a}}}',
+  ])
+    t.equal(outcomeOf({ file }), 'starts', file)
 })
 
 t.test("Bitnami's variables give the password, and never show it", async (t) => {
