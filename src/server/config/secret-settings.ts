@@ -70,6 +70,8 @@ const withoutPrefix = (variable: string): string => variable.slice('ETCD_'.lengt
 /** Compares without `ETCD_`, which would make all names look alike. Other programs' variables are never near. */
 function variableNear(variable: string): string | undefined {
   if (!variable.startsWith('ETCD_') || KNOWN_VARIABLES.has(variable)) return undefined
+  // Only this exact name: with a slip, it may hold the key of a Kubernetes API server.
+  if (variable === 'ETCD_ENCRYPTION_KEYS') return envVariableOf(KEYS)
   const near = nearestName(withoutPrefix(variable), [...VARIABLES.keys()].map(withoutPrefix))
   return near === undefined ? undefined : `ETCD_${near}`
 }

@@ -333,6 +333,11 @@ t.test('a misspelt key or section is refused if its protection is missing', asyn
     t.equal(outcomeOf({ file }), 'starts', file)
 })
 
+t.test('the variable for the keys is refused without its prefix', async (t) => {
+  t.match(errorOf({ env: { ETCD_ENCRYPTION_KEYS: 'path' } }), /write ETCD_QUORATE_ENCRYPTION_KEYS/)
+  t.equal(outcomeOf({ env: { ETCD_ENCRYPTION_KEY: 'of another program' } }), 'starts')
+})
+
 t.test("Bitnami's variables give the password, and never show it", async (t) => {
   const [password, file] = [{ ETCD_ROOT_PASSWORD: 'hush\n' }, { ETCD_ROOT_PASSWORD_FILE: 'path' }]
   const none = { ALLOW_NONE_AUTHENTICATION: 'yes' }
