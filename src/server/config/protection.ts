@@ -102,6 +102,11 @@ const PEER: Port = {
   filters: ['peer-cert-allowed-cn', 'peer-cert-allowed-hostname', 'peer-crl-file'],
 }
 
+/** The others dial the URL in the member list, so a member that only changes its own flags would be cut off. */
+const MOVING_PEERS =
+  '. In an existing cluster, keep the http:// URL at first, and add an https:// URL with another port ' +
+  '(docs/operating/cluster.md#move-the-peers-to-tls)'
+
 /** Returns the error for TLS settings without effect. With `hasFile`, it names keys in place of flags. */
 export function tlsProtectionProblem(settings: Settings, hasFile: boolean): string | undefined {
   const nameOf = (flag: FlagName): string => (hasFile ? fileKeyOf(flag)! : `--${flag}`)
@@ -122,7 +127,7 @@ function portProblem(port: Port, settings: Settings, nameOf: (flag: FlagName) =>
   if (unused.length > 0) {
     return (
       `the ${name} port would be open and unencrypted, because no URL in ${nameOf(port.urls)} has TLS: ` +
-      `write https:// there and in the advertised URLs, ${orRemove(unused)}`
+      `write https:// there and in the advertised URLs, ${orRemove(unused)}${port === PEER ? MOVING_PEERS : ''}`
     )
   }
   if (checks.length === 0) return undefined

@@ -5,7 +5,9 @@ import { join } from 'node:path'
 import t from 'tap'
 import { startEtcd, startMember } from '#src/index.js'
 import { containing, matches, rejects } from '#support/match.js'
+import { errorOf } from '#support/server/config.js'
 import { cleanEnvironment } from '../../support/child.js'
+import { freePort } from '../../support/ports.js'
 import { programWith } from '../../support/program.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { HANG_MS, waitForLog, within } from '../../support/wait.js'
@@ -43,6 +45,27 @@ t.test('ETCD_ROOT_PASSWORD admits a joining member, and is reported once it no l
   await first.client.call('Auth/UserChangePassword', { name: 'root', password: 'other' }, { metadata: { token } })
   await waitForLog(second, 'ETCD_ROOT_PASSWORD does not match the password of root')
   t.notMatch(second.log, /"first"|=first/)
+})
+
+t.test('the remedy for unused peer files moves a running cluster to TLS', async (t) => {
+  const cluster = await new Workbench(t).startCluster({ size: 2 })
+  const secure = [`https://127.0.0.1:${await freePort()}`, `https://127.0.0.1:${await freePort()}`]
+  const restartEach = async (flagsOf: (plain: string, secure: string) => string[]): Promise<void> => {
+    for (const [i, member] of cluster.members.entries()) {
+      await member.terminate()
+      await member.start({ extra: ['--peer-auto-tls', ...flagsOf(member.peerUrl, secure[i]!)] })
+    }
+  }
+  t.match(errorOf({ argv: ['--peer-auto-tls'] }), /keep the http:.* https:\/\/ URL with another port/)
+  await restartEach((plain, url) => [`--listen-peer-urls=${plain},${url}`])
+  const { client } = cluster.members[0]!
+  for (const [i, member] of cluster.members.entries())
+    await client.call('Cluster/MemberUpdate', { ID: await member.id(), peerURLs: [secure[i]] }, { timeoutMs: HANG_MS })
+  await restartEach((_plain, url) => [`--listen-peer-urls=${url}`, `--initial-advertise-peer-urls=${url}`])
+  await cluster.members[1]!.client.call('KV/Put', { key: Buffer.from('a') }, { timeoutMs: HANG_MS })
+  matches(t, await cluster.members[0]!.client.call('KV/Range', { key: Buffer.from('a') }, { timeoutMs: HANG_MS }), {
+    count: '1',
+  })
 })
 
 t.test('a member, the proxy and the gateway refuse before they write a file', async (t) => {
