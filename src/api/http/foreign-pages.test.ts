@@ -16,6 +16,7 @@ const TRUSTED: TrustedPages = {
   },
 }
 const BROWSER = { 'Accept-Language': 'en' }
+const WEBSOCKET = { 'Sec-WebSocket-Key': 'a' }
 const from = (Origin: string, Host = '10.0.0.2:2379') => ({ Origin, Host })
 const at = (Host: string) => from(`http://${Host}`, Host)
 const loading = (site: string, dest: string) => ({ ...BROWSER, 'Sec-Fetch-Site': site, 'Sec-Fetch-Dest': dest })
@@ -29,6 +30,10 @@ const CASES: readonly (readonly [Served, method: string, headers: Record<string,
   ['always', 'GET', { Host: 'service.test', 'Accept-Language': '*', 'Sec-Fetch-Mode': 'cors' }],
   ['always', 'GET', { Host: 'service.test', ...BROWSER }, '/readyz?verbose'],
   ['always', 'GET', { Host: '[fd00::9]:1', ...BROWSER }],
+  ['always', 'GET', { ...at('service.test:2379'), ...WEBSOCKET }],
+  ['never', 'GET', { ...at('service.test:2379'), ...WEBSOCKET, 'User-Agent': 'Mozilla/5.0' }],
+  ['never', 'GET', { ...at('service.test:2379'), ...WEBSOCKET, ...BROWSER }],
+  ['never', 'GET', { ...from('http://other.test'), ...WEBSOCKET }],
   ['always', 'GET', loading('cross-site', 'document')],
   ['always', 'GET', { Host: 'proxy.test', ...loading('same-origin', 'empty') }],
   ['always', 'POST', { ...from('https://proxy.test'), 'Sec-Fetch-Site': 'same-origin' }],

@@ -57,7 +57,7 @@ export function refusingForeignPages(logger: Logger, respond: HttpHandler, trust
     if (origin === undefined) return (isForeignRead(request, trusted) ? refuse : respond)(request, response)
     const page = webUrl(origin)
     if (page === undefined) return refuse(request, response)
-    if (isOwnPage(page, request, trusted)) return respond(request, response)
+    if (isOwnPage(page, request, trusted) || isInventedOrigin(page, request)) return respond(request, response)
     if (trusted === undefined) return refuse(request, response)
     const isScript = request.method === 'GET' && PAGE_SCRIPT.test(request.url ?? '')
     if (isScript || isListed(page, trusted)) return respond(request, response)
@@ -88,6 +88,16 @@ function isForeignRead(request: IncomingMessage, trusted: TrustedPages | undefin
 const isOwnPage = (page: URL, request: IncomingMessage, trusted: TrustedPages | undefined): boolean =>
   request.headers['sec-fetch-site'] === 'same-origin' ||
   (page.origin === targetOf(request)?.origin && isOwnHost(request, trusted))
+
+/**
+ * Libraries such as Python's websocket-client send the server's own address as `Origin`, which looks like DNS
+ * rebinding. But a page can neither remove `User-Agent` from a WebSocket, nor add `Sec-WebSocket-Key` to a request.
+ */
+const isInventedOrigin = (page: URL, { headers }: IncomingMessage): boolean =>
+  headers['sec-websocket-key'] !== undefined &&
+  headers['user-agent'] === undefined &&
+  headers['accept-language'] === undefined &&
+  page.host === webUrl(`${page.protocol}//${headers.host ?? ''}`)?.host
 
 /** Reports whether the request's host cannot be a stranger's name for this server. */
 function isOwnHost(request: IncomingMessage, trusted: TrustedPages | undefined): boolean {
