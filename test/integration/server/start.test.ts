@@ -130,6 +130,7 @@ t.test('the plan works while a server is running, and reports refusals and inval
   await refused([], /1\. refuse: .*\.wal: /)
   matches(t, await plan(workbench, dataDir, ['--no-such-flag']), { code: 1, stderr: /not defined: -no-such-flag/ })
   matches(t, await plan(workbench, dataDir, ['--heartbeat-interval=0']), { code: 1, stderr: /--heartbeat-interval/ })
+  matches(t, await plan(workbench, dataDir, ['--auto-tls']), { code: 1, stderr: /unencrypted.*remove --auto-tls/ })
 })
 
 t.test('the plan finds no corruption beside an etcd that writes and compacts', { skip: missing('etcd') }, async (t) => {
