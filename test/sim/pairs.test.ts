@@ -87,8 +87,8 @@ const SEARCHES: readonly (SimulateOptions & { finding: RegExp; first?: number })
   },
   {
     bug: 'every swap counts as done',
-    scenario: { ...TROUBLED, durationMs: 10_000, features: ['partition', 'expired credentials'] },
-    first: 7,
+    // Each claim follows a read, so both members claim only if the bucket is far away.
+    scenario: { ...DISTANT, features: ['partition'] },
     finding: /^two claims/,
   },
   { bug: 'the commit index is not synced before the ticket', ...QUIET, finding: /still waiting for members to serve/ },

@@ -137,9 +137,13 @@ export const RULES: Readonly<Record<string, Rule>> = {
     ],
   },
   nonce: {
-    seed: 38,
-    options: LATE_REQUESTS,
-    edits: [[/const nonce = drawRecordNumber\(this\.#raft\.config\.random\)/, 'const nonce = 1']],
+    seed: 360,
+    options: { ...LATE_REQUESTS, suspicions: 15, spurts: 60 },
+    edits: [
+      [/const nonce = drawRecordNumber\(this\.#raft\.config\.random\)/, 'const nonce = 1'],
+      // Two claims have the same content only if they name the same entry. That is too rare for a search.
+      [/tenure\.claimIndex \?\? record\.index/, 'record.index'],
+    ],
   },
 }
 
