@@ -8,12 +8,13 @@ import type { Status } from './status.js'
 /** Encoding of one message type; the codecs of proto/ satisfy it. */
 export interface Codec<T> {
   /**
-   * Decodes `bytes[start, end)`; nested byte fields are views into `bytes`.
+   * Decodes `bytes[start, end)`; nested byte fields are views into `bytes`. A transport passes `sender` for a request
+   * whose `decodedBytes` it has reserved.
    * @throws MalformedMessage
    */
-  decode(bytes: Uint8Array, start: number, end: number): T
+  decode(bytes: Uint8Array, start: number, end: number, sender?: Caller): T
   /**
-   * Returns the memory that `decode` would take for the items of a request's lists, or 0 if that is too little to count.
+   * Returns the memory that the items of a request's lists take while it is served, or 0 if that is too little to count.
    * A transport reserves it before it decodes a unary request. Never throws.
    */
   readonly decodedBytes?: ((bytes: Uint8Array, start: number, end: number) => number) | undefined

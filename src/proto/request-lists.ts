@@ -1,12 +1,16 @@
-// Bounds on the repeated fields of requests, for the generated codecs. An item can take 2 bytes on the wire and 400 in
+// Bounds on the repeated fields of requests, for the generated codecs. An item can take 2 bytes on the wire and 3 KiB in
 // memory, so the limit on a request's size does not bound what decoding it takes. `REQUEST_LISTS` in
 // scripts/generate-proto/annotations.mjs gives each such field one of the three bounds here.
 
 import { MalformedMessage } from './malformed.js'
 import { DEPTH_MAX, Reader } from './reader.js'
 
-/** Memory of a decoded item, at most: an operation with its request, and views of two byte fields. */
-export const ITEM_BYTES = 400
+/**
+ * Memory that an operation takes while its transaction is served. Decoded, it has about 400 bytes. The rest is its copy
+ * from the log, its result, and the garbage of all three. A get that finds keys takes this much, and one that finds none
+ * half of it, but the request does not tell which it is.
+ */
+export const ITEM_BYTES = 3072
 /** A request with at most this many items reserves no memory for them, so that ordinary requests never wait for it. */
 export const FREE_ITEMS = 128
 /** Longest list in a message between members; far more than any member sends. */

@@ -30,6 +30,7 @@ const OTHERS: Origins = {
   'no memory for new keys': ['src/server', 'etcdserver: no memory for '],
   'no memory for another watcher': ['src/core', 'etcdserver: no memory for another watcher'],
   'no memory for another stream': ['src/net', 'etcdserver: no memory for another stream'],
+  'no memory for a transaction': ['src/api', 'etcdserver: no memory for a transaction: '],
   'limit "RULE" exceeded': ['src/server', 'etcdserver: limit "'],
   'depth is above': ['src/api', 'etcdserver: depth is above'],
   'grpc: received message larger than max': ['src/net', '`grpc: received message larger than max ('],

@@ -25,23 +25,19 @@
 import { type Caller, type Service, type Status, type UnaryCall, streamMethod, unaryMethod } from '../../env/index.js'
 import type { MemberApi, ApplyOutcome, ProposalWaiter } from '../../member/index.js'
 import { etcdserverpb, isReadOnly, isSerializable, lazyCodec } from '../../proto/index.js'
-import { errors } from './error-catalogue.js'
 import { ProposalResponder, ReadCall, failForSpace } from './responses.js'
 import { RangeStream, type RangeStreamOptions } from './range-stream.js'
-import { TxnScreen } from './txn-screen.js'
+import { type TxnLimits, TxnScreen } from './txn-screen.js'
 import { checkDeleteRange, checkPut, checkRange, checkTxn } from './validate.js'
 
-export interface KvOptions extends RangeStreamOptions {
-  /** Value of `--max-txn-ops`. */
-  readonly txnOpsMax: number
-}
+export interface KvOptions extends RangeStreamOptions, TxnLimits {}
 
 const { InternalRaftRequest, KVService } = etcdserverpb
 const { methods } = KVService
 
 export function kvService(options: KvOptions): Service {
   const { member } = options
-  const screen = new TxnScreen(options)
+  const screen = new TxnScreen(options, member)
   return {
     name: KVService.name,
     methods: [
@@ -135,10 +131,7 @@ function txn(
   proposal.txn = request
   const refused = screen.refusedAs(request)
   if (!member.hasRoomFor(proposal, refused?.costBytes)) return failForSpace(member, call)
-  // etcd checks the token after the validation, but before the size.
-  if (refused?.refusal === errors.requestTooLarge && caller.kind === 'unknown')
-    return call.fail(errors.invalidAuthToken)
-  const refusal = refused?.refusal ?? checkTxn(request, txnOpsMax)
+  const refusal = refused === undefined ? checkTxn(request, txnOpsMax) : screen.errorFor(refused, caller)
   if (refusal !== undefined) return call.fail(refusal)
   if (!isReadOnly(request)) return member.propose(proposal, caller, new ProposalResponder(member, call))
   new ReadTxnCall(member, request, call, caller).start(isSerializable(request), highestRevisionOf(request))

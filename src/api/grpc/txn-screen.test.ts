@@ -48,6 +48,12 @@ function anyTxn(random: SeededRandom, depth: number, faultOdds: number): Buffer 
   return Buffer.concat(Array.from({ length: random.below(5) }, item))
 }
 
+const hasKeys = ({ compare, success, failure }: etcdserverpb.TxnRequest): boolean =>
+  compare.length > 0 ||
+  [...success, ...failure].some((op) =>
+    op.requestTxn ? hasKeys(op.requestTxn) : (op.requestRange ?? op.requestPut ?? op.requestDeleteRange) !== undefined,
+  )
+
 const outcomeOf = (run: () => object): string => {
   try {
     return JSON.stringify(run())
@@ -74,6 +80,7 @@ t.test('the scan agrees with decoding and validating, for any bytes', async (t) 
           refusal: refusal === errors.duplicateKey ? undefined : refusal,
           costBytes: requestKindOf(request).costBytes!(request),
           isReadOnly: isReadOnly(request),
+          hasKeys: hasKeys(request),
         }
       })
       const found = outcomeOf(() => scanTxn(bytes, 1, end, limits(opsMax, sizeBytes)))
@@ -95,7 +102,7 @@ t.test('the scan allows the depth that the decoder allows', async (t) => {
 
 t.test('a large transaction is decoded and counted only if it is valid', async (t) => {
   const screened = (bytes: Buffer, opsMax = 128, bytesMax = Infinity) => {
-    const screen = new TxnScreen(limits(opsMax, bytesMax))
+    const screen = new TxnScreen(limits(opsMax, bytesMax), { check: () => undefined })
     const request = screen.codec.decode(bytes, 0, bytes.length)
     const items = screen.codec.decodedBytes!(bytes, 0, bytes.length) / ITEM_BYTES
     return [screen.refusedAs(request)?.refusal, request.success.length, isReadOnly(request), items]

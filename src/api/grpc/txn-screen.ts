@@ -2,17 +2,20 @@
 // client can send them without a login.
 //
 // The scan decodes one operation at a time, checks it as validate.ts does, and forgets it. If the transaction is
-// invalid, the codec returns a small stand-in for it. That takes the usual path, so the errors that etcd reports first
-// still come first: no leader, a learner, a full store.
+// invalid, needs a login that its sender lacks, or cannot fit into the memory limit, the codec returns a small stand-in
+// for it. That takes the usual path, so the errors that etcd reports first still come first: no leader, a learner, a
+// full store. Entries of the log never pass here.
 //
 // A list's budget is known only at the end of its transaction, and protobuf may continue a nested transaction in a later
 // field, or replace it. So the scan needs no budget. It finds the first invalid item in etcd's order, and the largest
 // budget that etcd would have needed until then. If that exceeds the limit, etcd would have stopped earlier.
 //
-// Differs: a screened write that is too large gets that error even if it also has a duplicate key, which etcd reports
-// first. Finding duplicates takes the memory that the scan is there to save.
+// Differs: a write that is refused here gets that error even if it also has a duplicate key, which etcd reports first.
+// Finding duplicates takes the memory that the scan is there to save. And a member that has yet to apply `auth disable`
+// still asks for a login, where etcd would catch up first.
 
-import type { Codec, Status } from '../../env/index.js'
+import { type Caller, Code, type Codec, type Status } from '../../env/index.js'
+import type { MemberApi } from '../../member/index.js'
 import {
   DEPTH_MAX,
   ITEM_BYTES,
@@ -27,6 +30,7 @@ import { checkDeleteRange, checkPut, checkRange } from './validate.js'
 
 const { Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, TxnRequestCodec } = etcdserverpb
 const { readCompare, readDeleteRangeRequest, readPutRequest, readRangeRequest } = etcdserverpb
+const weigh = TxnRequestCodec.decodedBytes!
 
 /** A transaction with up to this many items is decoded at once: that is cheaper than reading it twice. */
 const UNSCREENED_ITEMS = 1024
@@ -43,6 +47,8 @@ export interface TxnLimits {
   readonly txnOpsMax: number
   /** Value of `--max-request-bytes`. */
   readonly requestBytesMax: number
+  /** Returns the most memory that one transaction can get. Default: no limit. */
+  readonly txnBytesMax?: () => number
 }
 
 /** The result of a scan. It does not look for duplicate keys. */
@@ -51,36 +57,78 @@ export interface TxnScan {
   /** The transaction's cost for the quota (`quotaCostOf`). */
   readonly costBytes: number
   readonly isReadOnly: boolean
+  /** Whether it has a comparison, or any operation other than a nested transaction, at any depth. */
+  readonly hasKeys: boolean
+}
+
+export interface RefusedTxn extends TxnScan {
+  readonly refusal: Status
 }
 
 export class TxnScreen {
-  /** Decodes like `TxnRequestCodec`, except that a large invalid transaction becomes a stand-in. */
-  readonly codec: Codec<etcdserverpb.TxnRequest>
-  readonly #refused = new WeakMap<etcdserverpb.TxnRequest, TxnScan>()
+  /** Decodes like `TxnRequestCodec`, except that a large transaction that will be refused becomes a stand-in. */
+  readonly codec: Codec<etcdserverpb.TxnRequest> = {
+    encode: (request) => TxnRequestCodec.encode(request),
+    decode: (bytes, start, end, sender) => {
+      const refused = this.#screen(bytes, start, end, weigh(bytes, start, end), sender)
+      return refused === undefined ? TxnRequestCodec.decode(bytes, start, end) : this.#standIn(refused)
+    },
+    decodedBytes: (bytes, start, end) => {
+      const decodedBytes = weigh(bytes, start, end)
+      try {
+        return this.#screen(bytes, start, end, decodedBytes, undefined) === undefined ? decodedBytes : 0
+      } catch (error) {
+        if (error instanceof MalformedMessage) return 0
+        throw error
+      }
+    },
+  }
+  readonly #limits: TxnLimits
+  readonly #member: Pick<MemberApi, 'check'>
+  readonly #refused = new WeakMap<etcdserverpb.TxnRequest, RefusedTxn>()
 
-  constructor(limits: TxnLimits) {
-    const weigh = TxnRequestCodec.decodedBytes!
-    const isScreened = (decodedBytes: number): boolean => decodedBytes > UNSCREENED_ITEMS * ITEM_BYTES
-    this.codec = {
-      encode: (request) => TxnRequestCodec.encode(request),
-      decode: (bytes, start, end) => {
-        const scan = isScreened(weigh(bytes, start, end)) ? scanTxn(bytes, start, end, limits) : undefined
-        return scan?.refusal === undefined ? TxnRequestCodec.decode(bytes, start, end) : this.#standIn(scan)
-      },
-      decodedBytes(bytes, start, end) {
-        const decodedBytes = weigh(bytes, start, end)
-        return isScreened(decodedBytes) && !passes(bytes, start, end, limits) ? 0 : decodedBytes
-      },
-    }
+  constructor(limits: TxnLimits, member: Pick<MemberApi, 'check'>) {
+    this.#limits = limits
+    this.#member = member
   }
 
   /** Returns the scan of the transaction that `request` stands in for; undefined for a real one. */
-  refusedAs(request: etcdserverpb.TxnRequest): TxnScan | undefined {
+  refusedAs(request: etcdserverpb.TxnRequest): RefusedTxn | undefined {
     return this.#refused.get(request)
   }
 
+  /** Returns the error in etcd's order: an invalid item, the token, the size, a missing user. Memory comes last. */
+  errorFor(refused: RefusedTxn, caller: Caller): Status {
+    const { refusal } = refused
+    const isCallerFirst =
+      refusal.code === Code.resourceExhausted || (refusal === errors.requestTooLarge && caller.kind === 'unknown')
+    return (isCallerFirst ? this.#denial(refused, caller) : undefined) ?? refusal
+  }
+
+  #screen(
+    bytes: Uint8Array,
+    start: number,
+    end: number,
+    decodedBytes: number,
+    sender: Caller | undefined,
+  ): RefusedTxn | undefined {
+    const items = decodedBytes / ITEM_BYTES
+    if (items <= UNSCREENED_ITEMS) return undefined
+    const scan = scanTxn(bytes, start, end, this.#limits)
+    const itemsMax = Math.max(UNSCREENED_ITEMS, Math.floor((this.#limits.txnBytesMax?.() ?? Infinity) / ITEM_BYTES))
+    const refusal =
+      scan.refusal ?? this.#denial(scan, sender) ?? (items > itemsMax ? noMemory(items, itemsMax) : undefined)
+    return refusal && { ...scan, refusal }
+  }
+
+  /** Checks a caller without a user, for whom all keys are alike. As in etcd, a transaction without keys needs none. */
+  #denial({ hasKeys }: TxnScan, caller: Caller | undefined): Status | undefined {
+    if (caller?.kind !== 'anonymous' && caller?.kind !== 'unknown') return undefined
+    return this.#member.check(hasKeys ? new RangeRequest() : new TxnRequest(), caller)
+  }
+
   /** The only operation tells the gate, the limits and the audit log whether the call is a read or a write. */
-  #standIn(scan: TxnScan): etcdserverpb.TxnRequest {
+  #standIn(scan: RefusedTxn): etcdserverpb.TxnRequest {
     const op = messageOf(
       RequestOp,
       scan.isReadOnly ? { requestRange: new RangeRequest() } : { requestTxn: new TxnRequest() },
@@ -91,14 +139,12 @@ export class TxnScreen {
   }
 }
 
-function passes(bytes: Uint8Array, start: number, end: number, limits: TxnLimits): boolean {
-  try {
-    return scanTxn(bytes, start, end, limits).refusal === undefined
-  } catch (error) {
-    if (error instanceof MalformedMessage) return false
-    throw error
-  }
-}
+const noMemory = (items: number, itemsMax: number): Status => ({
+  code: Code.resourceExhausted,
+  message:
+    `etcdserver: no memory for a transaction: it has ${items} comparisons and operations; ` +
+    `send at most ${itemsMax} at once, or raise the member's memory limit`,
+})
 
 /**
  * Validates the encoded transaction `bytes[start, end)`, in memory that grows only with its depth.
@@ -110,7 +156,8 @@ export function scanTxn(bytes: Uint8Array, start: number, end: number, limits: T
   const isReadOnly = txn.success.isReadOnly && txn.failure.isReadOnly
   const isTooLarge = !isReadOnly && txn.leastBytes > limits.requestBytesMax
   const invalid = txn.neededOps > limits.txnOpsMax ? errors.tooManyOps : txn.refusal
-  return { refusal: invalid ?? (isTooLarge ? errors.requestTooLarge : undefined), costBytes: txn.costBytes, isReadOnly }
+  const refusal = invalid ?? (isTooLarge ? errors.requestTooLarge : undefined)
+  return { refusal, costBytes: txn.costBytes, isReadOnly, hasKeys: txn.hasKeys }
 }
 
 class ScannedTxn {
@@ -131,6 +178,10 @@ class ScannedTxn {
     const own = Math.max(this.#compares, success.count, failure.count)
     if (this.#hasEmptyCompare) return own
     return own + Math.max(success.neededOps, success.refusal === undefined ? failure.neededOps : 0)
+  }
+
+  get hasKeys(): boolean {
+    return this.#compares > 0 || this.success.hasKeys || this.failure.hasKeys
   }
 
   get costBytes(): number {
@@ -172,6 +223,7 @@ class ScannedOps {
   costBytes = 0
   leastBytes = 0
   isReadOnly = true
+  hasKeys = false
   refusal: Status | undefined = undefined
   /** The largest `neededOps` of the nested transactions up to the first invalid item. */
   neededOps = 0
@@ -180,6 +232,7 @@ class ScannedOps {
     this.count++
     this.leastBytes += 2 * HEAD_BYTES + leastBytesOf(op)
     this.isReadOnly &&= op instanceof RangeRequest
+    this.hasKeys ||= op instanceof ScannedTxn ? op.hasKeys : op !== undefined
     if (op instanceof PutRequest) this.costBytes += requestKindOf(op).costBytes!(op)
     else if (op instanceof ScannedTxn) this.costBytes += op.costBytes
     if (this.refusal !== undefined) return

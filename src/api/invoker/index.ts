@@ -7,6 +7,7 @@ export {
   type InvokerOptions,
   NOT_STARTED,
 } from './invoker.js'
+export type { LongRequest } from './decoded-requests.js'
 export { type LargeRequest, LargeRequestLimiter, UPLOAD_MS } from './large-requests.js'
 export type { LargeResponseReceiver } from './large-response.js'
 export { CANCELED, CallFailed, type LocalCallOptions } from './local-call.js'

@@ -35,10 +35,7 @@ import {
 } from '../../env/index.js'
 import { type Endpoint, type StreamEndpoint, type UnaryEndpoint, endpointsByPath } from './endpoint.js'
 import { AuthenticatingStream } from './authenticating-stream.js'
-import { LargeRequestLimiter } from './large-requests.js'
-
-/** Memory for the decoded lists of all requests. Further requests wait, and one that needs more runs alone. */
-const DECODED_BYTES_MAX = 16 * 1024 * 1024
+import { DecodedRequests } from './decoded-requests.js'
 
 /** `startedMs` of a call that has not reached a service. */
 export const NOT_STARTED = -1
@@ -113,7 +110,7 @@ export class Invoker {
   /** Turns an exception of a service or an adapter into the failure of one call, instead of a crash. */
   readonly edge: Edge
   /** An adapter reserves `Codec.decodedBytes` here before it decodes a unary request, until the call is answered. */
-  readonly decodedRequests: LargeRequestLimiter
+  readonly decodedRequests: DecodedRequests
   readonly #endpoints: ReadonlyMap<string, Endpoint>
   readonly #services: ReadonlySet<string>
   readonly #clock: Clock
@@ -131,7 +128,13 @@ export class Invoker {
     this.#clock = options.clock
     this.slices = schedulerOf(options.clock).queue('large')
     this.edge = options.edge ?? NO_EDGE
-    this.decodedRequests = new LargeRequestLimiter(options.clock, DECODED_BYTES_MAX)
+    this.decodedRequests = new DecodedRequests(options.clock, {
+      now: (call) => this.#identify(call),
+      later: (call, gaveUp, onFound) =>
+        void this.#callerLater(call, gaveUp)
+          .then(onFound)
+          .catch((error: unknown) => this.edge.contain(error, call.peer)),
+    })
     this.#gate = options.gate
     this.#redirector = options.redirector
     this.#observer = options.observer

@@ -1,8 +1,8 @@
 // One JSON call: parses requests from the received text and converts them to gRPC messages. From there they take the
 // same path as requests of gRPC clients.
 
-import { CallFailed, type LargeRequest } from '../invoker/index.js'
-import { type MemoryAllowance, Code, type Status } from '../../env/index.js'
+import { CallFailed, type LongRequest } from '../invoker/index.js'
+import { type Caller, type MemoryAllowance, Code, type Status } from '../../env/index.js'
 import { EMPTY_OBJECT, JsonReader, JsonRefused, type JsonValue } from '../../proto/json/index.js'
 import { failureJson } from './failures.js'
 import { type Invocation, type InvocationSetup, startInvocation } from './invocation.js'
@@ -27,8 +27,9 @@ export interface CallSetup extends Omit<InvocationSetup, 'onBlocked'> {
   readonly source: { pause(): unknown; resume(): unknown }
 }
 
-export class JsonCall implements LargeRequest {
+export class JsonCall implements LongRequest {
   readonly isReceived = true
+  sender: Caller | undefined = undefined
   readonly #setup: CallSetup
   readonly #reader: JsonReader
   /** Maximum size of one request in JSON. */
@@ -157,12 +158,13 @@ export class JsonCall implements LargeRequest {
   }
 
   #take(value: JsonValue): void {
-    const { endpoint, invoker, receiveBytesMax, route } = this.#setup
+    const { endpoint, invoker, options, receiveBytesMax, route } = this.#setup
     const bytes = route.request.fromJson(value)
     if (bytes.length > receiveBytesMax) throw tooLarge(bytes.length, receiveBytesMax)
     const decodedBytes = endpoint.method.request.decodedBytes?.(bytes, 0, bytes.length) ?? 0
     this.#hasLongLists = decodedBytes > 0
-    if (!this.#hasLongLists || invoker.decodedRequests.reserve(this, decodedBytes)) return this.#pass(bytes)
+    if (!this.#hasLongLists || invoker.decodedRequests.reserve(this, options.origin, decodedBytes))
+      return this.#pass(bytes)
     this.#waiting = bytes
     this.#dropRequests()
   }
@@ -176,7 +178,7 @@ export class JsonCall implements LargeRequest {
 
   /** Decodes a request, and passes it to the service. */
   #pass(bytes: Uint8Array): void {
-    const message = this.#setup.endpoint.method.request.decode(bytes, 0, bytes.length)
+    const message = this.#setup.endpoint.method.request.decode(bytes, 0, bytes.length, this.sender)
     if (this.#isSingle) this.#dropRequests()
     this.#invocation ??= this.#invoke()
     this.#invocation.request(message, bytes.length)

@@ -10,6 +10,7 @@ import {
   type MemoryAllowance,
   ANONYMOUS,
   type ServerCall,
+  type Caller,
   type CallMetadata,
   type CancelCause,
   type Clock,
@@ -88,6 +89,8 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
   /** Monotonic time at which the service was called. The invoker sets this field and the next three. */
   startedMs = NOT_STARTED
   identity = ANONYMOUS
+  /** See `LongRequest.sender`. */
+  sender: Caller | undefined = undefined
   sizeBytes = 0
   trail: unknown = undefined
   #deadline: Deadline | undefined = undefined
@@ -278,7 +281,7 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
         end = plain.length
       }
       if (!this.mayDecode(bytes, start, end)) return undefined
-      return { message: method.request.decode(bytes, start, end), bytes, start, end }
+      return { message: method.request.decode(bytes, start, end, this.sender), bytes, start, end }
     } catch (error) {
       if (error instanceof Error && error.name === 'MalformedMessage') this.cut('canceled', malformed)
       else this.contain(error)

@@ -1,6 +1,6 @@
 // A call with one request and one response.
 
-import type { AdapterUnaryCall, LargeRequest, UnaryEndpoint } from '../../api/invoker/index.js'
+import type { AdapterUnaryCall, LongRequest, UnaryEndpoint } from '../../api/invoker/index.js'
 import type { ResponseWatcher, CancelCause, Status } from '../../env/index.js'
 import { grpcStatuses } from './grpc-text.js'
 import { HTTP2_LIMITS, type Http2Stream, type Http2Request } from '../http2/index.js'
@@ -11,7 +11,7 @@ import { GRPC_LIMITS } from './limits.js'
 
 const NO_BYTES = new Uint8Array(0)
 
-export class UnaryRpc extends BaseCall implements AdapterUnaryCall, LargeRequest {
+export class UnaryRpc extends BaseCall implements AdapterUnaryCall, LongRequest {
   /** Observer of the call's result, set by the invoker. It may decode the request until it has been told the result. */
   watcher: ResponseWatcher | undefined = undefined
   readonly #endpoint: UnaryEndpoint
@@ -66,7 +66,7 @@ export class UnaryRpc extends BaseCall implements AdapterUnaryCall, LargeRequest
   }
 
   decodeRequest(): unknown {
-    return this.#endpoint.method.request.decode(this.#bytes, this.#start, this.#end)
+    return this.#endpoint.method.request.decode(this.#bytes, this.#start, this.#end, this.sender)
   }
 
   onCancel(listener: (cause: CancelCause) => void): void {
@@ -129,7 +129,7 @@ export class UnaryRpc extends BaseCall implements AdapterUnaryCall, LargeRequest
     const decodedBytes = this.#endpoint.method.request.decodedBytes?.(bytes, start, end) ?? 0
     if (decodedBytes === 0) return true
     this.#hasLongLists = true
-    return decodedRequests.reserve(this, decodedBytes)
+    return decodedRequests.reserve(this, this, decodedBytes)
   }
 
   protected override reportEnd(status: Status): void {

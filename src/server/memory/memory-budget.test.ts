@@ -23,6 +23,14 @@ const budgetOf = (config: Partial<BudgetConfig>, process: Partial<ProcessMemory>
   )
 const total = ({ shares }: MemoryBudget): number => Object.values(shares).reduce((sum, bytes) => sum + bytes)
 
+void t.test('a transaction gets what the key index leaves, and any amount without a limit', async (t) => {
+  const budget = budgetOf({}, { availableBytes: 192 * MIB })
+  budget.meter('key_index', () => 28 * MIB)
+  budget.meter('send_queues', () => 10 * MIB)
+  t.equal(budget.transactionBytesMax, 100 * MIB)
+  t.equal(budgetOf({}, { availableBytes: 192 * MIB, source: 'machine' }).transactionBytesMax, Infinity)
+})
+
 void t.test('the shares fill the limit and never exceed it', async (t) => {
   for (let limit = 192 * MIB; limit < 2 ** 38; limit = Math.floor(limit * 1.7)) {
     for (const audit of [undefined, { bufferBytes: 32 * MIB }]) {

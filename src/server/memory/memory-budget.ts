@@ -18,6 +18,8 @@ const MIB = 1024 * 1024
 export const GRPC_OVERHEAD_BYTES = 512 * 1024
 /** Memory of Node.js itself, with compiled code, V8's young generation, and dead buffers between two collections. */
 export const NODE_BYTES = 96 * MIB
+/** The part of `NODE_BYTES` that an idle member takes. The rest is for garbage. */
+const IDLE_BYTES = 64 * MIB
 /** Memory of the witness's S3 client, with its code and TLS. */
 const WITNESS_BYTES = 24 * MIB
 /** Size of V8's young generation, included in `NODE_BYTES`. It is cut to half of `GARBAGE_PART` if that is less. */
@@ -273,6 +275,15 @@ export class MemoryBudget {
   #deletionBytes(closedBytes: number): number {
     const heldBytes = this.heldBy('key_index') + this.accounts.clients.options.heldBytes() - closedBytes
     return Math.max(this.shares.unflushed, this.limitBytes - this.shares.runtime - heldBytes)
+  }
+
+  /**
+   * Maximum memory for the operations of one transaction, with their garbage: all that the program and the key index
+   * leave. It ignores memory that waiting can free. Unbounded without a limit, since the machine may have swap space.
+   */
+  get transactionBytesMax(): number {
+    if (this.source === 'machine') return Infinity
+    return this.limitBytes - IDLE_BYTES - (this.#config.witnessUrl ? WITNESS_BYTES : 0) - this.heldBy('key_index')
   }
 
   /** Memory for incoming snapshots that the key index has not taken over. */

@@ -49,6 +49,7 @@ export function createInvoker(context: StartContext, wiring: MemberWiring): Invo
       clock,
       txnOpsMax: config.flags['max-txn-ops'],
       requestBytesMax: config.maxRequestBytes,
+      txnBytesMax: () => env.memory.transactionBytesMax,
       parsePeerUrls,
     }),
   )

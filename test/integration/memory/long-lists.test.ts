@@ -1,11 +1,13 @@
 // Requests whose lists would take many times their size once decoded, at the smallest memory limit.
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { type IncomingHttpHeaders, connect } from 'node:http2'
+import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { LONG_REQUEST_TIMEOUT, Server } from '../../support/server.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
+import { openWebsocket } from '../gateway/streams.js'
 import { startProxy } from '../proxy/support.js'
 
 const LIMIT_MIB = 192
@@ -20,6 +22,21 @@ const KEY = field(1, Buffer.from('a'))
 const GET = field(2, field(1, KEY))
 const PUT = field(2, field(2, KEY))
 const nested = (ops: Buffer): Buffer => field(2, field(4, ops))
+/** Spreads `count` operations, rounded down to thousands, over nested transactions within etcd's default limit. */
+function spread(count: number, op: (i: number) => Buffer): Buffer {
+  const list = (length: number, item: (i: number) => Buffer): Buffer =>
+    Buffer.concat(Array.from({ length }, (_, i) => item(i)))
+  const thousand = (k: number): Buffer =>
+    list(10, (i) => nested(list(10, (j) => nested(list(10, (n) => op(k * 1000 + i * 100 + j * 10 + n))))))
+  return list(Math.floor(count / 1000), (k) => nested(thousand(k)))
+}
+/** 200,000 gets in 1.4 MB: valid, and up to 600 MiB when served. */
+const HUGE = [20, 20, 20].reduce((ops, count) => repeated(count, nested(ops)), repeated(25, GET))
+const jsonTree = (...counts: number[]): string =>
+  counts.reduce(
+    (txn, count) => `{"success":[${new Array(count).fill(`{"request_txn":${txn}}`).join()}]}`,
+    '{"success":[{"request_range":{"key":"YQ=="}}]}',
+  )
 
 /** Returns the peak memory without the pages of the executable, which a container can drop. */
 function peakMib(pid: number): number {
@@ -29,12 +46,13 @@ function peakMib(pid: number): number {
 }
 
 /** Sends an encoded transaction, and returns the error's text, or `ok`. */
-async function txn(endpoint: string, request: Buffer): Promise<string> {
+async function txn(endpoint: string, request: Buffer, token?: string): Promise<string> {
   const session = connect(`http://${endpoint}`)
   const stream = session.request({
     ':method': 'POST',
     ':path': '/etcdserverpb.KV/Txn',
     'content-type': 'application/grpc',
+    ...(token === undefined ? {} : { token }),
   })
   let result = 'no status'
   const note = (headers: IncomingHttpHeaders): void => {
@@ -59,7 +77,11 @@ async function start(t: Test, ...more: string[]) {
     const response = await fetch(`${server.url}/v3/kv/txn`, { method: 'POST', body })
     return ((await response.json()) as { message?: string }).message ?? 'ok'
   }
-  return { workbench, server, json }
+  const websocket = async (body: string, protocols: string[] = []): Promise<string> => {
+    const [answer] = await openWebsocket(workbench, `${server.url}/v3/kv/txn?method=POST`, [body], protocols).take(1)
+    return (answer as { message?: string }).message ?? 'ok'
+  }
+  return { workbench, server, json, websocket }
 }
 
 t.test('too many operations are refused before they are decoded', { skip }, async (t) => {
@@ -97,4 +119,83 @@ t.test('valid transactions with long lists take turns, and give their memory bac
     '',
     'a write that the proxy has not read clears its cache',
   )
+})
+
+t.test('a flood over WebSockets is refused or takes turns', { skip }, async (t) => {
+  const { server, websocket } = await start(t)
+  t.equal(await websocket(`{"success":[${'{},'.repeat(1_000_000)}{}]}`), TOO_MANY)
+  const empty = (txn: string, count: number): string =>
+    `{"success":[${new Array(count).fill(`{"request_txn":${txn}}`).join()}]}`
+  t.match(await websocket([40, 40, 40, 2].reduce(empty, '{}')), /no memory for a transaction/)
+  const valid = jsonTree(20, 10, 10)
+  t.same(new Set(await Promise.all(Array.from({ length: 12 }, () => websocket(valid)))), new Set(['ok']))
+  t.ok(peakMib(server.pid) < LIMIT_MIB, `${peakMib(server.pid)} MiB`)
+})
+
+for (const [name, op] of Object.entries({
+  gets: () => GET,
+  puts: (i: number) => field(2, field(2, field(1, Buffer.from(i.toString(36))))),
+})) {
+  t.test(`a transaction of ${name} that cannot fit is refused, and the advised size fits`, { skip }, async (t) => {
+    const { server } = await start(t)
+    t.equal(await txn(server.endpoint, PUT), 'ok', 'gets that find their key take the most')
+    const refusal = await txn(server.endpoint, HUGE)
+    const advice = /^etcdserver: no memory for a transaction: it has 208420 .* at most (\d+) at once/.exec(refusal)
+    t.ok(advice, refusal)
+    // The nested transactions count too: 111 for a thousand operations.
+    const largest = spread(Number(advice![1]) / 1.111, op)
+    t.equal(await txn(server.endpoint, largest), 'ok')
+    t.ok(peakMib(server.pid) < LIMIT_MIB, `${peakMib(server.pid)} MiB`)
+  })
+}
+
+t.test('a caller without a login gets the usual error, and nothing is decoded', { skip }, async (t) => {
+  const files = new Workbench()
+  t.teardown(() => files.close())
+  const secret = join(files.directory(), 'secret')
+  writeFileSync(secret, 'a-secret-of-thirty-two-letters-x', { mode: 0o600 })
+  // A signed token is never checked at once.
+  const auth = [`--quorate-root-password-file=${secret}`, `--auth-token=jwt,sign-method=HS256,priv-key=${secret}`]
+  const { server, json, websocket } = await start(t, '--bcrypt-cost=4', ...auth)
+  const body = JSON.stringify({ name: 'root', password: readFileSync(secret, 'utf8') })
+  const login = await fetch(`${server.url}/v3/auth/authenticate`, { method: 'POST', body })
+  const { token } = (await login.json()) as { token: string }
+  const [NO_USER, BAD_TOKEN] = ['etcdserver: user name is empty', 'etcdserver: invalid auth token']
+  const large = spread(30_000, () => GET)
+  const raftIndex = async (): Promise<number> => {
+    const status = await fetch(`${server.url}/v3/maintenance/status`, {
+      method: 'POST',
+      headers: { authorization: token },
+    })
+    return Number(((await status.json()) as { raftIndex: string }).raftIndex)
+  }
+  t.equal(await txn(server.endpoint, nested(GET)), NO_USER)
+  t.equal(await txn(server.endpoint, nested(GET), 'a.b.c'), BAD_TOKEN)
+  const [beforeMib, beforeIndex] = [peakMib(server.pid), await raftIndex()]
+  for (const request of [large, HUGE]) {
+    t.equal(await txn(server.endpoint, request), NO_USER)
+    t.equal(await txn(server.endpoint, request, 'a.b.c'), BAD_TOKEN)
+  }
+  t.ok(peakMib(server.pid) < beforeMib + 40, `from ${beforeMib} to ${peakMib(server.pid)} MiB`)
+  t.equal(await json(jsonTree(40, 40)), NO_USER)
+  t.equal(await websocket(jsonTree(40, 40), ['Bearer', 'a.b.c']), BAD_TOKEN)
+  t.ok((await raftIndex()) === beforeIndex, 'nothing was proposed')
+  t.equal(await websocket(jsonTree(40, 40), ['Bearer', token]), 'ok')
+  t.equal(
+    await txn(
+      server.endpoint,
+      spread(2000, () => GET),
+      token,
+    ),
+    'ok',
+  )
+  t.equal(
+    await txn(
+      server.endpoint,
+      spread(2000, () => nested(Buffer.of())),
+    ),
+    'ok',
+    'no keys, as in etcd',
+  )
+  t.match(await txn(server.endpoint, HUGE, token), /no memory for a transaction/)
 })

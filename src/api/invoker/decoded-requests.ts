@@ -1,0 +1,63 @@
+// Decides when a unary request with long lists may be decoded. Such a request takes two steps more than others:
+//
+//   1. Its sender is identified, so that the codec need not decode a request that will be denied. Any token may take a
+//      while, and the request reserves nothing meanwhile: made-up tokens would keep others waiting.
+//   2. It reserves `Codec.decodedBytes`, until it is answered.
+
+import type { Caller, Clock, ServerCall } from '../../env/index.js'
+import { type LargeRequest, LargeRequestLimiter } from './large-requests.js'
+
+/** Memory for the decoded lists of all requests. Further requests wait, and one that needs more runs alone. */
+const DECODED_BYTES_MAX = 16 * 1024 * 1024
+
+export interface LongRequest extends LargeRequest {
+  /** The caller, for `Codec.decode`. Set by `DecodedRequests`; undefined at first. */
+  sender: Caller | undefined
+}
+
+export interface Senders {
+  /** Returns undefined if identifying takes a while; `later` then does it. */
+  now(call: ServerCall): Caller | undefined
+  later(call: ServerCall, gaveUp: AbortSignal, onFound: (caller: Caller) => void): void
+}
+
+export class DecodedRequests {
+  readonly #limiter: LargeRequestLimiter
+  readonly #senders: Senders
+  readonly #unidentified = new Map<LongRequest, AbortController>()
+
+  constructor(clock: Clock, senders: Senders) {
+    this.#limiter = new LargeRequestLimiter(clock, DECODED_BYTES_MAX)
+    this.#senders = senders
+  }
+
+  get reservedBytes(): number {
+    return this.#limiter.reservedBytes
+  }
+
+  has(request: LongRequest): boolean {
+    return this.#limiter.has(request)
+  }
+
+  /** Returns false if `request` has to wait; `onReserved` is then called later. Call it once before each `release`. */
+  reserve(request: LongRequest, call: ServerCall, sizeBytes: number): boolean {
+    request.sender ??= this.#senders.now(call)
+    if (request.sender !== undefined) return this.#limiter.reserve(request, sizeBytes)
+    const gaveUp = new AbortController()
+    this.#unidentified.set(request, gaveUp)
+    this.#senders.later(call, gaveUp.signal, (sender) => {
+      if (gaveUp.signal.aborted) return
+      this.#unidentified.delete(request)
+      request.sender = sender
+      if (this.#limiter.reserve(request, sizeBytes)) request.onReserved()
+    })
+    return false
+  }
+
+  /** Ends the reservation or the wait. Idempotent. */
+  release(request: LongRequest): void {
+    this.#unidentified.get(request)?.abort()
+    this.#unidentified.delete(request)
+    this.#limiter.release(request)
+  }
+}
