@@ -20,6 +20,9 @@ const figure = (title, description, field, query, base, ...steps) => {
   return { type: 'stat', title, description, field: { ...field, thresholds }, queries: { [title]: query } }
 }
 
+/** Gives the values 0, 1 and so on a text and a colour. */
+const named = (...states) => [{ type: 'value', options: { ...states.map(([text, color]) => ({ text, color })) } }]
+
 const ROWS = {
   Quorum: [
     figure(
@@ -44,6 +47,16 @@ const ROWS = {
       'The leader has the value 1.',
       { unit: 'none', decimals: 0, max: 1 },
       { [EACH]: of('etcd_server_is_leader') },
+    ),
+    figure(
+      'Witness',
+      'Whether either of two members would go on without the other. See docs/operating/witness.md.',
+      {
+        noValue: 'No witness',
+        mappings: named(['Not protected', 'red'], ['Protected', 'green'], ['One serves alone', 'orange']),
+      },
+      `2 * (max(${of('quorate_witness_alone')}) > 0) or min(${of('quorate_witness_protected')})`,
+      'text',
     ),
   ],
   Requests: [
@@ -132,16 +145,7 @@ const ROWS = {
       "Its job must have the name of the members' job, followed by -backup. See docs/operating/backup.md#monitor-the-archiver.",
       {
         noValue: 'No archiver',
-        mappings: [
-          {
-            type: 'value',
-            options: {
-              0: { text: 'Working', color: 'green' },
-              1: { text: 'Failing', color: 'red' },
-              2: { text: 'Down', color: 'red' },
-            },
-          },
-        ],
+        mappings: named(['Working', 'green'], ['Failing', 'red'], ['Down', 'red']),
       },
       `max(quorate_backup_failing{${BACKUP}}) or 2 * group(up{${BACKUP}})`,
       'text',

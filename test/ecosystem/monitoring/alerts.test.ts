@@ -281,6 +281,30 @@ t.test("with the manual's scrape jobs, no panel stays empty", async (t) => {
   }
 })
 
+t.test('the panel of the witness shows the state of the pair', async (t) => {
+  const directory = new Workbench(t).directory()
+  const expr = forJob('etcd', PANEL_QUERIES.find(({ title }) => title === 'Witness')!.expr)
+  const cases = [
+    { protected: [1, 0], alone: [0, 0], shown: [0] },
+    { protected: [1, 1], alone: [0, 0], shown: [1] },
+    { protected: [0, 0], alone: [1, 0], shown: [2] },
+    { protected: [], alone: [], shown: [] },
+  ]
+  const tests = cases.map(({ shown, ...gauges }) => ({
+    interval: '1m',
+    input_series: Object.entries(gauges).flatMap(([name, values]: [string, number[]]) =>
+      values.map((value, i) => ({
+        series: `quorate_witness_${name}{job="etcd", instance="${i}"}`,
+        values: `${value}`,
+      })),
+    ),
+    promql_expr_test: [{ expr, eval_time: '0m', exp_samples: shown.map((value) => ({ labels: '{}', value })) }],
+  }))
+  writeFileSync(join(directory, 'tests.json'), JSON.stringify({ tests }))
+  const run = spawnSync(mustFindTool('promtool'), ['test', 'rules', 'tests.json'], { cwd: directory, encoding: 'utf8' })
+  t.equal(run.status, 0, run.stdout + run.stderr)
+})
+
 t.test('the chart installs the dashboard on request', async (t) => {
   const render = (dashboard: object | null) =>
     helm(['template', 'etcd', CHART, '--show-only=templates/dashboard.yaml'], { metrics: { dashboard } })

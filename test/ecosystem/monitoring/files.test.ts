@@ -64,8 +64,9 @@ t.test('with an archiver, the panels have data, and no alert is pending until it
       POLL,
     )
 
-  // prometheus.test.ts has the members for the other panels.
-  for (const { title, expr, legendFormat } of PANEL_QUERIES.filter((panel) => !needsExtensive(panel))) {
+  // prometheus.test.ts has the members for the panel of latency, and alerts.test.ts the series of a witness.
+  const panels = PANEL_QUERIES.filter((panel) => !needsExtensive(panel) && panel.title !== 'Witness')
+  for (const { title, expr, legendFormat } of panels) {
     const legends = (await dataOf(expr)).map(({ labels }) =>
       legendFormat.replace(/{{(\w+)}}/g, (_, name: string) => labels[name] ?? ''),
     )
