@@ -9,9 +9,14 @@ export interface StoredObject {
   readonly ageMs: number
 }
 
+/** The store has refused a request because of its rate. The request has had no effect. */
+export class RateLimited extends Error {
+  override readonly name = 'RateLimited'
+}
+
 /**
- * Each call sends its request once, and is never repeated by the store. It rejects with a message that names the cause
- * to an operator, and soon after `signal` aborts. A `swap` that rejects may still take effect, also much later.
+ * A call never repeats a request that may have taken effect. It rejects with a message that names the cause to an
+ * operator, and soon after `signal` aborts. A `swap` that rejects may still take effect, also much later.
  */
 export interface WitnessStore {
   /** The location without secrets, for messages. */

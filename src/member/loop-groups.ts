@@ -218,11 +218,12 @@ export function buildConsensusGroup(
   })
   const { witnessStore, tickets, random } = parts
   const requests =
-    witnessStore && new WitnessRequests({ self: node.id, store: witnessStore, tickets, log: openedLog.log, random })
+    witnessStore &&
+    new WitnessRequests({ self: node.id, store: witnessStore, tickets, log: openedLog.log, clock, random })
   const witness =
     requests &&
     new WitnessReport({
-      node,
+      node: requests.viewOf(node),
       url: witnessStore.url,
       requests,
       membership,

@@ -1,14 +1,15 @@
 // The witness's objects in a bucket. The caller's signal is the timeout, and the caller decides what to repeat.
 //
 // One connection is kept between calls, which saves a failover the handshakes. If it has died unnoticed, one call
-// fails. That closes it, so the next call connects anew.
+// fails. That closes it, so the next call connects anew. The check of the store opens more, which its refused writes
+// close again.
 
 import type { ClientRequest } from 'node:http'
 import { Readable } from 'node:stream'
-import { GetObjectCommand, PutObjectCommand, S3Client } from '@aws-sdk/client-s3'
+import { GetObjectCommand, PutObjectCommand, S3Client, type S3ClientConfig } from '@aws-sdk/client-s3'
 import { type S3Location, concatBytes, errorText, untilAborted } from '../base/index.js'
 import { withCombinedSignal } from '../client/index.js'
-import type { Logger, StoredObject, WitnessStore } from '../env/index.js'
+import { type Logger, RateLimited, type StoredObject, type WitnessStore } from '../env/index.js'
 import { socketLookup } from '../net/index.js'
 import { explainS3Error, hasStatus, reportedRegion } from './errors.js'
 import { requireWriteConfirmation } from './receipts.js'
@@ -16,6 +17,9 @@ import { s3Environment, s3Settings } from './settings.js'
 
 /** Limit on the body of a response. A larger object is an error, and a longer error page is cut. */
 const BODY_BYTES_MAX = 4096
+
+/** The writers of a race in the check of the store each need an open connection. */
+const IDLE_CONNECTIONS_MAX = 8
 
 /** Without the permission to list the bucket, Amazon S3 answers 403 for a missing object. */
 const READ = 'read objects, or list the bucket to learn that one is missing'
@@ -29,7 +33,10 @@ export class S3WitnessStore implements WitnessStore {
   readonly #location: S3Location
   readonly #logger: Pick<Logger, 'warn'>
   readonly #closed = new AbortController()
-  #client: Promise<S3Client> | undefined
+  #settings: Promise<S3ClientConfig> | undefined
+  #client: S3Client | undefined
+  /** Whether `If-Match` needs the ETag without its quotes; undefined until such a write has succeeded. */
+  #wantsBareTags: boolean | undefined
   /** Region that the store has named in a refusal. Asking for it beforehand would need more permissions. */
   #region: string | undefined
 
@@ -65,7 +72,26 @@ export class S3WitnessStore implements WitnessStore {
     })
   }
 
-  swap(name: string, tag: string | undefined, bytes: Uint8Array, signal: AbortSignal): Promise<boolean> {
+  /**
+   * Ceph compares `If-Match` with the ETag without its quotes, and so refuses every write in the standard form. The other
+   * form is tried only after such a refusal of the right condition: a strict store might ignore a header that it cannot
+   * parse. The first success settles the form, so the check of the store tests the one that is used.
+   */
+  async swap(name: string, tag: string | undefined, bytes: Uint8Array, signal: AbortSignal): Promise<boolean> {
+    const bare = tag?.replace(/^"(.+)"$/, '$1')
+    if (bare === tag || this.#wantsBareTags !== undefined)
+      return this.#put(name, this.#wantsBareTags === true ? bare : tag, bytes, signal)
+    if (await this.#put(name, tag, bytes, signal)) {
+      this.#wantsBareTags ??= false
+      return true
+    }
+    if (this.#wantsBareTags === false || (await this.read(name, signal))?.tag !== tag) return false
+    if (this.#wantsBareTags === false || !(await this.#put(name, bare, bytes, signal))) return false
+    this.#wantsBareTags ??= true
+    return true
+  }
+
+  #put(name: string, tag: string | undefined, bytes: Uint8Array, signal: AbortSignal): Promise<boolean> {
     return this.#call(name, WRITE, signal, async (client, object, abortSignal) => {
       // A store would take an empty condition for none.
       if (tag === '') throw new Error('a conditional write needs an ETag')
@@ -76,6 +102,11 @@ export class S3WitnessStore implements WitnessStore {
       } catch (error) {
         if (hasStatus(error, 412) || isRefusal(error, 409, 'ConditionalRequestConflict')) return false
         if (tag !== undefined && isRefusal(error, 404, 'NoSuchKey')) return false
+        // Backblaze B2 does not name the header that it lacks. Stores that lack checksums do.
+        if (hasStatus(error, 501) && !/checksum/i.test(String(error))) {
+          const text = 'the store has no conditional writes, so it cannot hold a witness'
+          throw new Error(`${text} (${(error as Error).name}: ${(error as Error).message})`, { cause: error })
+        }
         throw error
       }
     })
@@ -84,8 +115,7 @@ export class S3WitnessStore implements WitnessStore {
   /** Ends the calls in progress, and refuses further ones. Idempotent. */
   close(): void {
     this.#closed.abort(new Error('the member stops'))
-    // A client that could not be made has no connections, and its calls report the cause.
-    this.#client?.then((client) => client.destroy()).catch(() => undefined)
+    this.#client?.destroy()
   }
 
   #call<T>(name: string, permission: string, given: AbortSignal, request: Request<T>): Promise<T> {
@@ -104,7 +134,10 @@ export class S3WitnessStore implements WitnessStore {
         return await untilAborted(signal, request(client, object, signal))
       } catch (cause) {
         const url = `${this.url}/${name}`
+        // The SDK keeps the session of a directory bucket even if it has failed, and would never ask for another.
+        if (awaited === 'response' && bucket.endsWith('--x-s3')) this.#client = this.#newClient(await this.#settings!)
         if (signal.aborted) throw new Error(`${url}: no ${awaited}: ${errorText(signal.reason)}`, { cause })
+        if (hasStatus(cause, 429)) throw new RateLimited(explainS3Error(url, permission, cause).message, { cause })
         const region = hasStatus(cause, 301, 307, 400) ? reportedRegion(cause) : undefined
         if (region === undefined || region === this.#region) throw explainS3Error(url, permission, cause, hasChecksum)
         this.#region = region
@@ -114,20 +147,26 @@ export class S3WitnessStore implements WitnessStore {
   }
 
   /** After a failure, such as a missing file of CAs, the next call tries again. */
-  #connected(): Promise<S3Client> {
-    return (this.#client ??= this.#connect().catch((error: unknown) => {
-      this.#client = undefined
+  async #connected(): Promise<S3Client> {
+    const settings = await (this.#settings ??= this.#loadSettings().catch((error: unknown) => {
+      this.#settings = undefined
       throw error
     }))
+    return (this.#client ??= this.#newClient(settings))
   }
 
-  async #connect(): Promise<S3Client> {
-    const connections = { lookup: socketLookup(0), keepAlive: true, maxFreeSockets: 1 }
+  async #loadSettings(): Promise<S3ClientConfig> {
+    const connections = { lookup: socketLookup(0), keepAlive: true, maxFreeSockets: IDLE_CONNECTIONS_MAX }
     const { settings, region } = await s3Settings(s3Environment((text) => this.#logger.warn(text), connections))
     this.#region = region
     // A repeated write would be refused for its own first attempt, and so report as failed what has succeeded.
     const once = { maxAttempts: 1, retryMode: 'standard' }
-    const client = new S3Client({ ...settings, ...once, region: async () => this.#region ?? region })
+    return { ...settings, ...once, region: async () => this.#region ?? region }
+  }
+
+  /** All clients share their connections, which are part of the settings. */
+  #newClient(settings: S3ClientConfig): S3Client {
+    const client = new S3Client({ ...settings })
     requireWriteConfirmation(client)
     boundResponses(client)
     return client

@@ -1,11 +1,13 @@
 // Does the I/O for the witness's rules (core/raft/witness.ts): reads and swaps the record, and stores the ticket.
 
-import { type MemberId, SerialQueue, errorText, hexId } from '../../base/index.js'
+import { type MemberId, SerialQueue, errorText, hexId, untilAborted } from '../../base/index.js'
 import type { Ticket, WitnessRequest, WitnessResponse } from '../../core/raft/index.js'
-import type { LogStorage, Random, WitnessStore } from '../../env/index.js'
+import type { Clock, LogStorage, Random, WitnessStore } from '../../env/index.js'
 import { readRecord, swapRecord } from './record.js'
-import { honoursConditions } from './store-check.js'
+import type { WitnessReportParts } from './report.js'
+import { StoreCheck } from './store-check.js'
 import { type TicketStorage, encodeTicket } from './ticket.js'
+import { WriteTurns } from './write-turns.js'
 
 export interface WitnessRequestsParts {
   readonly self: MemberId
@@ -13,21 +15,41 @@ export interface WitnessRequestsParts {
   /** Undefined for a member in memory, whose ticket ends with its log. */
   readonly tickets: TicketStorage | undefined
   readonly log: Pick<LogStorage, 'append'>
+  readonly clock: Clock
   readonly random: Random
 }
 
 export class WitnessRequests {
-  /** Cause of the last failed request, for operators. */
-  failure = 'no response'
   readonly #parts: WitnessRequestsParts
   #running = new AbortController()
-  /** Whether the store honours conditions; undefined until it has been tried. A store that does not is left alone. */
-  #isFit: boolean | undefined
+  readonly #closed = new AbortController()
+  readonly #check: StoreCheck
+  readonly #turns: WriteTurns
+  #failure: string | undefined
   /** Changes of the ticket run in order, or a slow save could bring back an erased ticket. */
   readonly #ticketChanges = new SerialQueue()
 
   constructor(parts: WitnessRequestsParts) {
     this.#parts = parts
+    const { self, store, clock, random } = parts
+    this.#check = new StoreCheck({ store, name: `probe-${hexId(self)}`, clock, random, signal: this.#closed.signal })
+    this.#turns = new WriteTurns(clock)
+  }
+
+  /** Why the witness cannot be used, for operators. */
+  get failure(): string {
+    return this.#check.refusal ?? this.#failure ?? this.#check.doubt ?? 'no response'
+  }
+
+  /** Returns the node as operators see it. It knows nothing of the check, and a store that may yet be refused protects nobody. */
+  viewOf(node: WitnessReportParts['node']): WitnessReportParts['node'] {
+    const check = this.#check
+    return new Proxy(node, {
+      get(_, name: keyof typeof node) {
+        const isEarly = name === 'witnessStatus' && node[name]?.state === 'protected' && check.doubt !== undefined
+        return isEarly ? { ...node.witnessStatus, state: 'requests fail' } : node[name]
+      },
+    })
   }
 
   /** Carries out a request, and aborts the one before it. Never rejects. */
@@ -37,18 +59,28 @@ export class WitnessRequests {
     try {
       return request.kind === 'save' ? await this.#save(request.ticket) : await this.#ask(request, signal)
     } catch (error) {
-      this.failure = errorText(error)
+      this.#failure = errorText(error)
       return 'failed'
     }
   }
 
   async #ask(request: WitnessRequest & { kind: 'read' | 'swap' }, signal: AbortSignal): Promise<WitnessResponse> {
-    const { self, store, random } = this.#parts
-    if (request.kind === 'swap') this.#isFit ??= await honoursConditions(store, `probe-${hexId(self)}`, random, signal)
-    if (this.#isFit === false)
-      throw new Error(`${store.url} ignores the conditions of writes, so it cannot hold a witness`)
-    if (request.kind === 'read') return readRecord(store, signal)
-    if (await swapRecord(store, request.tag, request.record, signal)) return 'done'
+    const { store } = this.#parts
+    const { refusal } = this.#check
+    if (refusal !== undefined) throw new Error(refusal)
+    const usable = this.#check.untilUsable()
+    if (request.kind === 'read') {
+      // A read only starts the check. The next swap reports a failure.
+      usable.catch(() => undefined)
+      return readRecord(store, signal)
+    }
+    await untilAborted(signal, usable).catch((cause: unknown) => {
+      throw new Error(this.#check.doubt ?? errorText(cause), { cause })
+    })
+    if (await this.#turns.take(signal, () => swapRecord(store, request.tag, request.record, signal))) {
+      this.#failure = undefined
+      return 'done'
+    }
     throw new Error(`${store.url} refuses a write, although its condition names the version that was just read`)
   }
 
@@ -66,7 +98,7 @@ export class WitnessRequests {
   }
 
   async close(): Promise<void> {
-    this.#running.abort(new Error('the member stops'))
+    for (const controller of [this.#running, this.#closed]) controller.abort(new Error('the member stops'))
     await this.#ticketChanges.idle()
   }
 }

@@ -6,7 +6,7 @@ import { type IncomingMessage, type ServerResponse, createServer } from 'node:ht
 import type { AddressInfo, Socket } from 'node:net'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { silentLogger } from '#src/env/index.js'
+import { RateLimited, silentLogger } from '#src/env/index.js'
 import { systemResolver } from '#src/host/index.js'
 import { S3WitnessStore } from '#src/s3/witness-store.js'
 import { rejects } from '#support/match.js'
@@ -35,7 +35,7 @@ const endless =
     write()
   }
 
-async function mock(t: Test) {
+async function mock(t: Test, bucket = 'bucket') {
   const workbench = new Workbench(t)
   const server = workbench.own(
     createServer((request, response) => {
@@ -53,7 +53,7 @@ async function mock(t: Test) {
   t.teardown(() => void (process.env = before))
   // The store must ignore this setting.
   process.env = { ...storageEnvironment(url, directory), AWS_MAX_ATTEMPTS: '5' }
-  const store = workbench.own(new S3WitnessStore({ bucket: 'bucket', prefix: 'p' }, silentLogger))
+  const store = workbench.own(new S3WitnessStore({ bucket, prefix: 'p' }, silentLogger))
   const never = new AbortController().signal
   return Object.assign(state, {
     server,
@@ -85,7 +85,8 @@ t.test('only the refusal of a condition is false, and no request is repeated', a
     [refusal(403, 'AccessDenied'), '"old"', /the user may not write objects/],
     [refusal(400, 'ExpiredToken'), '"old"', /the credentials have expired/],
     [refusal(403, 'RequestTimeTooSkewed'), '"old"', /the clock of this machine is wrong/],
-    [refusal(501, 'NotImplemented'), '"old"', /NotImplemented/],
+    [refusal(501, 'NotImplemented'), undefined, /has no conditional writes, .* \(NotImplemented: no\)$/],
+    [refusal(501, 'ChecksumNotImplemented'), '"old"', /AWS_REQUEST_CHECKSUM_CALCULATION/],
     [refusal(500, 'InternalError'), '"old"', /InternalError/],
     [refusal(503, 'SlowDown'), '"old"', /SlowDown/],
     [refusal(200, 'InternalError'), '"old"', /InternalError/],
@@ -100,6 +101,57 @@ t.test('only the refusal of a condition is false, and no request is repeated', a
     t.strictSame(conditions, [tag === undefined ? [undefined, '*'] : [tag, undefined]])
   }
   await rejects(t, s3.swap(''), { message: /needs an ETag/ })
+})
+
+t.test('the ETag loses its quotes only if the right condition was refused, as by Ceph', async (t) => {
+  for (const accepted of ['tag', '"tag"']) {
+    const s3 = await mock(t)
+    s3.answer = (response, request) => {
+      const isRefused = request.method === 'PUT' && request.headers['if-match'] !== accepted
+      return (isRefused ? refusal(412, 'PreconditionFailed') : object(''))(response, request)
+    }
+    const results = []
+    for (const tag of ['"old"', '"tag"', '"tag"', '"old"']) results.push(await s3.swap(tag))
+    t.same(results, [false, true, true, false])
+    t.same(
+      s3.requests.map(({ headers, method }) => headers['if-match'] ?? method),
+      ['"old"', 'GET', '"tag"', ...(accepted === 'tag' ? ['GET', 'tag', 'tag', 'old'] : ['"tag"', '"old"'])],
+    )
+  }
+})
+
+t.test("R2's refusal of a second write within a second is told from other errors", async (t) => {
+  const s3 = await mock(t)
+  for (const status of [429, 503]) {
+    s3.answer = refusal(status, 'ServiceUnavailable')
+    t.equal(await s3.swap(undefined).catch((error: unknown) => error instanceof RateLimited), status === 429)
+  }
+})
+
+t.test('a directory bucket is asked for a session again after a failure', async (t) => {
+  const s3 = await mock(t, 'bucket--use1-az4--x-s3')
+  s3.answer = refusal(503, 'SlowDown')
+  await rejects(t, s3.read(), { message: /SlowDown/ })
+  const keys = '<SessionToken>t</SessionToken><SecretAccessKey>s</SecretAccessKey><AccessKeyId>a</AccessKeyId>'
+  const session = `<Result><Credentials>${keys}<Expiration>2999-01-01T00:00:00Z</Expiration></Credentials></Result>`
+  const isForSession = ({ url = '' }: IncomingMessage): boolean => url.includes('?session')
+  s3.answer = (response, request) => object(isForSession(request) ? session : 'record')(response, request)
+  t.same([(await s3.read())?.tag, (await s3.read())?.tag], ['"tag"', '"tag"'])
+  t.same(s3.requests.map(isForSession), [true, true, false, false])
+})
+
+t.test("the writers of a race find open connections, and only the winner's stays", async (t) => {
+  const s3 = await mock(t)
+  const waiting: ServerResponse[] = []
+  s3.answer = (response, request) => waiting.push(response) === 8 && waiting.forEach((one) => object()(one, request))
+  await Promise.all(Array.from({ length: 8 }, () => s3.read()))
+  s3.answer = (response, request) => {
+    s3.answer = refusal(412, 'PreconditionFailed')
+    object('')(response, request)
+  }
+  await Promise.all(Array.from({ length: 8 }, () => s3.swap(undefined)))
+  t.equal(s3.sockets.length, 8)
+  await waitFor('one connection', () => s3.sockets.filter(({ destroyed }) => !destroyed).length === 1)
 })
 
 t.test('a read returns only a whole, small object', async (t) => {
@@ -173,7 +225,7 @@ t.test('no call follows a refused write on its connection, which MinIO closes un
     used.add(request.socket)
     return refusal(412, 'PreconditionFailed')(response, request)
   }
-  t.same([await s3.swap(undefined), await s3.swap('"wrong"')], [false, false])
+  t.same([await s3.swap(undefined), await s3.swap(undefined)], [false, false])
 })
 
 t.test('closing ends a call, and refuses further ones', async (t) => {

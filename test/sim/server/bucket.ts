@@ -28,7 +28,9 @@ export class Bucket {
    */
   troublePercent = 0
   ignoresConditions = false
+  /** Requests for the record, and those of the members' check of the store. */
   requests = 0
+  checkRequests = 0
   /** Swaps that have yet to arrive. */
   swapsInFlight = 0
   /** Called when a host sends a swap, and when one takes effect that its sender has given up. */
@@ -68,7 +70,7 @@ export class Bucket {
 
   /** Returns the store of one process. */
   storeOf(url: string, host: string, clock: ProcessClock): WitnessStore {
-    const send = <T>(signal: AbortSignal, swaps: 0 | 1, serve: () => T): Promise<T> =>
+    const send = <T>(name: string, signal: AbortSignal, swaps: 0 | 1, serve: () => T): Promise<T> =>
       new Promise((resolve, reject) => {
         const timeline = this.#timeline
         const hasTrouble = (): boolean => this.#random.below(swaps > 0 ? 100 : 500) < this.troublePercent
@@ -84,7 +86,7 @@ export class Bucket {
           const result = serve()
           respond(() => resolve(result))
         }
-        this.requests++
+        this[name === 'witness' ? 'requests' : 'checkRequests']++
         signal.addEventListener('abort', () => reject(new Error(`${url}: no response`)))
         if (this.cut.has(host) || hasTrouble()) return
         const depart = (): void => {
@@ -97,9 +99,9 @@ export class Bucket {
       })
     return {
       url,
-      read: (name, signal) => send(signal, 0, () => this.#read(`${url}/${name}`)),
+      read: (name, signal) => send(name, signal, 0, () => this.#read(`${url}/${name}`)),
       swap: (name, tag, bytes, signal) =>
-        send(signal, name === 'witness' ? 1 : 0, () => {
+        send(name, signal, name === 'witness' ? 1 : 0, () => {
           if (!this.ignoresConditions && this.objects.get(`${url}/${name}`)?.tag !== tag) return false
           const writtenMs = this.#timeline.nowMs
           this.objects.set(`${url}/${name}`, { bytes, tag: createHash('md5').update(bytes).digest('hex'), writtenMs })
