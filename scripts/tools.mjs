@@ -15,6 +15,7 @@ const DEFAULT_VERSION = '3.7'
 const SCRIPTS = {
   actionlint: 'scripts/install/actionlint.sh',
   bun: 'scripts/install/runtimes.sh',
+  'ceph-programs': 'scripts/install/operator-tools.sh',
   deno: 'scripts/install/runtimes.sh',
   'docker-buildx': 'scripts/install/operator-tools.sh',
   'docker-registry': 'scripts/install/operator-tools.sh',
@@ -34,6 +35,7 @@ const SCRIPTS = {
   minio: 'scripts/install/kubernetes.sh',
   rclone: 'scripts/install/kubernetes.sh',
   weed: 'scripts/install/kubernetes.sh',
+  'weed-4.09': 'scripts/install/kubernetes.sh',
 }
 
 /** Debian packages whose name differs from the program's. */

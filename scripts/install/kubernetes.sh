@@ -2,7 +2,8 @@
 # Installs conda-forge's builds of Kubernetes programs, and of object stores, into .reference/:
 #   kube-apiserver, kube-controller-manager, kubectl   a control plane without nodes
 #   helm             for the chart in deploy/helm
-#   weed             SeaweedFS, for backups
+#   weed             SeaweedFS, for backups and the witness
+#   weed-4.09        a release of it that lets two conditional writes both succeed
 #   minio, rclone    for the witness: a store that honours conditional writes, and one that ignores them
 #   kubernetes-node  for scripts/kubernetes-node: kubeadm, kubelet and the others, 600 MB
 #   scripts/install/kubernetes.sh [NAME]...      default: all
@@ -28,13 +29,16 @@ fetch() {
   mkdir -p "$root" && mv "$work/$name" "$root/$name"
 }
 
-[ $# -gt 0 ] || set -- kube-apiserver kube-controller-manager kubectl helm weed minio rclone kubernetes-node
+[ $# -gt 0 ] || set -- kube-apiserver kube-controller-manager kubectl helm weed weed-4.09 minio rclone kubernetes-node
 for tool in "$@"; do
   case $tool in
     kube-apiserver | kube-controller-manager) fetch "$tool" kubernetes-server=1.34.3 "$tool" ;;
     kubectl) fetch "$tool" kubernetes-client=1.34.3 kubectl ;;
     helm) fetch "$tool" kubernetes-helm=4.2.0 helm ;;
     weed) fetch "$tool" seaweedfs=4.18 weed ;;
+    weed-4.09)
+      fetch "$tool" seaweedfs=4.09 weed
+      ln -sf weed "$root/$tool/$tool" ;;
     minio) fetch "$tool" minio-server=2025.01.20.14.49.07 minio ;;
     rclone) fetch "$tool" rclone=1.73.3 rclone ;;
     kubernetes-node)

@@ -7,6 +7,7 @@
 #   docker-registry  a registry of images and charts
 #   docker-buildx    Docker's plugin that gives images of several architectures one name; Debian has it from trixie on
 #   haproxy          a reverse proxy, with the libraries that a base system lacks
+#   ceph-programs    Ceph's S3 gateway, with a monitor and a storage daemon, for the witness
 #   mixin            etcd's own alert rules and dashboard (contrib/mixin of its source) as alerts.json and dashboard.json
 # Most are unpacked from Debian's packages, since an installation would start services.
 #   scripts/install/operator-tools.sh [NAME]...      default: all
@@ -56,6 +57,26 @@ fetch() {
       chmod +x "$work/new/haproxy"
       "$work/new/haproxy" -v >/dev/null
       ;;
+    ceph-programs)
+      local package missing
+      missing=$(apt-get --simulate --no-install-recommends install radosgw ceph-mon ceph-osd | awk '/^Inst (lib|python3-)[^ ]* \(/ { print $2 }')
+      mkdir -p "$work/new/root" "$work/ceph"
+      (cd "$work/ceph" && apt-get -qq -o APT::Sandbox::User=root download radosgw ceph-{mon,osd,base,common} $missing)
+      for package in "$work"/ceph/*.deb; do dpkg -x "$package" "$work/new/root"; done
+      # `ceph-programs PROGRAM ARGUMENT...` runs one of the programs. Ceph loads further libraries by the paths in these options.
+      cat >"$work/new/$1" <<'SCRIPT'
+#!/bin/sh
+root=$(dirname "$0")/root program=$1
+shift
+lib=$(echo "$root"/usr/lib/*-linux-gnu)
+export LD_LIBRARY_PATH="$lib:$lib/ceph:$root/lib/${lib##*/}:$root/usr/lib"
+export PYTHONPATH=$root/usr/lib/python3/dist-packages
+export CEPH_ARGS="--plugin-dir=$lib/ceph --erasure-code-dir=$lib/ceph/erasure-code --osd-class-dir=$lib/rados-classes"
+exec "$root/usr/bin/$program" "$@"
+SCRIPT
+      chmod +x "$work/new/$1"
+      "$work/new/$1" radosgw --version >/dev/null
+      ;;
     patroni)
       unpack patroni
       mkdir -p "$work/new" && cp -r "$work/patroni/usr/lib/python3/dist-packages/patroni" "$work/new/"
@@ -79,6 +100,6 @@ fetch() {
   mkdir -p "$root" && mv "$work/new" "$dir"
 }
 
-[ $# -gt 0 ] || set -- prometheus promtool patroni patroni-4 docker-registry docker-buildx haproxy mixin
+[ $# -gt 0 ] || set -- prometheus promtool patroni patroni-4 docker-registry docker-buildx haproxy ceph-programs mixin
 command -v apt-get >/dev/null || { echo "operator-tools: apt-get is missing" >&2; exit 1; }
 for tool in "$@"; do fetch "$tool"; done

@@ -5,6 +5,7 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { AmazonRules } from './amazon-rules.js'
+import { startCephGateway } from './ceph.js'
 import { type Child, cleanEnvironment } from './child.js'
 import { freePort } from './ports.js'
 import { missing, mustFindTool } from './repository.js'
@@ -79,7 +80,8 @@ export class ObjectStorage {
     return storage
   }
 
-  static async startSeaweedFs(workbench: Workbench): Promise<ObjectStorage> {
+  /** Needs `tool`, which chooses the release. */
+  static async startSeaweedFs(workbench: Workbench, tool = 'weed'): Promise<ObjectStorage> {
     const [port, directory] = [await freePort(), workbench.directory()]
     const args = ['-logtostderr', 'server', `-dir=${directory}`, '-ip=127.0.0.1', '-master.telemetry=false']
     args.push('-master.volumeSizeLimitMB=256', '-volume.max=32', '-s3', '-s3.port.iceberg=0')
@@ -92,7 +94,13 @@ export class ObjectStorage {
       AWS_ACCESS_KEY_ID: KEYS.accessKeyId,
       AWS_SECRET_ACCESS_KEY: KEYS.secretAccessKey,
     }
-    return ObjectStorage.#inFrontOf(workbench, port, workbench.spawn(mustFindTool('weed'), args, { env }))
+    return ObjectStorage.#inFrontOf(workbench, port, workbench.spawn(mustFindTool(tool), args, { env }))
+  }
+
+  /** Needs the tool `ceph-programs`. */
+  static async startCeph(workbench: Workbench): Promise<ObjectStorage> {
+    const port = await freePort()
+    return ObjectStorage.#inFrontOf(workbench, port, await startCephGateway(workbench, port, KEYS))
   }
 
   /** Needs the tool `minio`. */

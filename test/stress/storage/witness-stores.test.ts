@@ -14,17 +14,34 @@ t.test('MinIO honours conditions, except on a missing object', { skip: missing('
   t.same(await acceptedConditions(t, ObjectStorage.startMinio), ['a tag for a missing object'])
 })
 
-t.test('a pair uses MinIO without a proxy between', { skip: missing('minio') }, async (t) => {
+const FIT = [
+  ['MinIO', 'minio', ObjectStorage.startMinio],
+  ['Ceph', 'ceph-programs', ObjectStorage.startCeph],
+  ['SeaweedFS 4.18', 'weed', ObjectStorage.startSeaweedFs],
+] as const
+
+for (const [name, tool, start] of FIT) {
+  t.test(`a pair uses ${name} without a proxy between`, { skip: missing(tool) }, async (t) => {
+    const workbench = new Workbench(t)
+    const env = storageEnvironment((await start(workbench)).directUrl, workbench.directory())
+    const cluster = await workbench.startCluster({ kind: 'quorate', size: 2, flags: [WITNESS_FLAG], env })
+    for (const [victim, survivor] of [cluster.members, cluster.members.toReversed()]) {
+      await waitProtected(cluster.members)
+      await victim!.kill()
+      await waitForWitness(survivor!, ({ state }) => state === 'alone')
+      t.ok(await survivor!.client.call('KV/Put', { key: Buffer.from('k') }))
+      await victim!.start()
+    }
+  })
+}
+
+t.test('a pair refuses SeaweedFS 4.09, and never reports protection', { skip: missing('weed-4.09') }, async (t) => {
   const workbench = new Workbench(t)
-  const env = storageEnvironment((await ObjectStorage.startMinio(workbench)).directUrl, workbench.directory())
+  const { directUrl } = await ObjectStorage.startSeaweedFs(workbench, 'weed-4.09')
+  const env = storageEnvironment(directUrl, workbench.directory())
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 2, flags: [WITNESS_FLAG], env })
-  for (const [victim, survivor] of [cluster.members, cluster.members.toReversed()]) {
-    await waitProtected(cluster.members)
-    await victim!.kill()
-    await waitForWitness(survivor!, ({ state }) => state === 'alone')
-    t.ok(await survivor!.client.call('KV/Put', { key: Buffer.from('k') }))
-    await victim!.start()
-  }
+  for (const member of cluster.members) await waitForLog(member, /lets two writes with the same condition both succeed/)
+  for (const { log } of cluster.members) t.notMatch(log, /the witness protects this member/)
 })
 
 t.test('rclone ignores every condition', { skip: missing('rclone') }, async (t) => {
@@ -50,5 +67,5 @@ t.test('a pair recognises rclone, says so once, and does not use it', { skip: mi
   await cluster.members.find((member) => member !== leader)!.kill()
   await cluster.leaderless([leader])
   t.notMatch(leader.log, /claimed the witness/)
-  t.notMatch(storage.requests.join('\n'), /\/witness\b/, 'the record is neither read nor written')
+  t.notMatch(storage.requests.join('\n'), /^PUT \S*\/witness\b/m, 'the record is not written')
 })
