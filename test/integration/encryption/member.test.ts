@@ -83,7 +83,7 @@ t.test('the rotation of docs/operating/encryption.md', async (t) => {
   await shows('quorate_encryption_key{id="first"} 0')
   await shows('quorate_encryption_reload_failing 0')
   const second = readFileSync(keys, 'utf8')
-  const third = second.replace('second', 'third')
+  const third = `third: ${'3'.repeat(64)}\n`
   for (const [text, line] of [
     [third + second, '{id="third"} 1'],
     [second, '{id="third"} 0'],
