@@ -7,7 +7,7 @@
 import type { LeaseId } from '../../base/index.js'
 import { CallFailed, type LocalChannel, type LocalCallOptions } from '../invoker/index.js'
 import { type Caller, type ServerCall, Code, type Status, type UnaryCall } from '../../env/index.js'
-import { etcdserverpb, messageOf } from '../../proto/index.js'
+import { etcdserverpb, messageOf, modRevisionOf, mvccpb } from '../../proto/index.js'
 import { AUTH_ENABLED } from './anonymous-calls.js'
 import { errors, unmappedError } from './error-catalogue.js'
 
@@ -83,7 +83,8 @@ export class InProcessClient {
             throw new CallFailed(isResuming ? AUTH_ENABLED : { code: Code.unknown, message: response.cancelReason })
           isResuming = false
           if (response.events.length === 0) continue
-          startRevision = response.header!.revision + 1
+          // The header's revision is ahead of the events while a watcher catches up.
+          startRevision = modRevisionOf(mvccpb.EventCodec.decode(response.events.at(-1)!).kv!) + 1
           yield response
         }
         return
