@@ -39,7 +39,8 @@ t.test('the command in the warning about a silent archiver dismisses it, for roo
   const [m1, m2] = [members[0]!, members[1]!]
   // Stands in for a peer that has heard the reports, which saves the test five minutes of silence.
   const { id, clusterId } = (await journalAt(m1.clientUrl)) as { id: string; clusterId: string }
-  const headers = { 'quorate-cluster-id': clusterId, 'quorate-from-id': '1', 'quorate-to-id': id }
+  const { id: fromId } = (await journalAt(m2.clientUrl)) as { id: string }
+  const headers = { 'quorate-cluster-id': clusterId, 'quorate-from-id': fromId, 'quorate-to-id': id }
   const tell = async (archive: string, ageMs: number): Promise<void> => {
     const report = reportText({ archive, lagMs: 0, reasons: [] })
     const archives = [messageOf(quoratepeer.ArchiveNews, { report, stamp: 1, ageMs, silentMs: ageMs })]
