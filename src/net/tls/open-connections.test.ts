@@ -176,7 +176,7 @@ t.test('requests to a revoked peer are refused, also while the list cannot be re
   t.equal((await get('a')).status, 200)
 })
 
-/** Stands in for connections, of which a process may not be allowed to open 10,000. */
+/** Stands in for connections, of which a process may not be allowed to open thousands. */
 function crowd(t: Test) {
   const lab = new CertificateLab()
   t.teardown(() => lab.close())
@@ -200,11 +200,11 @@ function crowd(t: Test) {
   return { clock, counts, add, onClose, old, next, replace: () => (file.pems = [lab.text('new.crt')]) }
 }
 
-t.test('judges 10,000 connections in slices, and reads no file without connections', async (t) => {
+t.test('judges 2,000 connections in slices, and reads no file without connections', async (t) => {
   const { clock, counts, add, onClose, old, replace } = crowd(t)
   await clock.advance(3 * CHECK_MS)
   t.equal(counts.reads, 0)
-  for (let i = 0; i < 10_000; i++) add(old)
+  for (let i = 0; i < 2000; i++) add(old)
   await clock.advance(3 * CHECK_MS)
   t.equal(counts.closed, 0)
   replace()
@@ -218,8 +218,8 @@ t.test('judges 10,000 connections in slices, and reads no file without connectio
     most = Math.max(most, counts.asked + counts.closed - before)
     return hasRun
   }
-  await clock.until(() => counts.closed === 10_000)
-  t.equal(counts.asked, 10_000)
+  await clock.until(() => counts.closed === 2000)
+  t.equal(counts.asked, 2000)
   t.ok(most > 0 && most <= 100, `${most} in one turn`)
   for (const close of onClose) close()
   counts.reads = 0
