@@ -93,6 +93,24 @@ const SCRIPTS: Record<string, Script> = {
     await stage.voters(first)
   },
 
+  'the URL of an absent member gives no data to a server that is not reached there': async (stage) => {
+    const [first, second, absent] = (await bootstrap(stage, 3)) as Three
+    const flags = [...stage.flags('join'), `--name=${absent.name}`, `--initial-advertise-peer-urls=${absent.peerUrl}`]
+    await absent.stop()
+    const stranger = stage.newMachine()
+    stranger.startOnce(flags)
+    await stage.until('the admission', () => stranger.log.includes('joined a running cluster'))
+    await stage.world.timeline.sleep(60_000)
+    assert.equal(stranger.member?.state.authStore.enabled, false, 'the stranger has got data')
+
+    // The way in for a rightful member that can be reached only by a callback.
+    const removal = messageOf(etcdserverpb.MemberRemoveRequest, { id: idOf(stranger) })
+    await stage.retry(first, CLUSTER.memberRemove, removal)
+    await stage.until('the exit', () => stranger.process === undefined)
+    await stage.serve(stranger, [...flags, PASSWORD])
+    await stage.voters(first, [first, second, absent])
+  },
+
   'a stranger that waits for the bootstrap does not get in before authentication is on': async (stage) => {
     const [first, late, stranger] = [stage.newMachine(), stage.newMachine(), stage.newMachine()]
     // Slow syncs leave time for several requests between the election and `auth enable`.

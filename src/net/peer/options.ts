@@ -99,6 +99,8 @@ export interface PeerNetworkOptions {
   readonly peerUrls: readonly string[]
   /** Returns URLs to try for a member that does not respond at its listed ones. */
   readonly otherUrlsOf?: ((id: MemberId) => readonly string[]) | undefined
+  /** Tells whether a member has yet to show that its listed URLs are its own. Until then it may offer no detour. */
+  readonly mustShowUrls?: ((id: MemberId) => boolean) | undefined
   /**
    * Tells whether a member has served before, and so must not return with an empty log. Sent in handshakes, if given.
    */

@@ -18,6 +18,7 @@ import { PeerLiveness } from './peer-liveness.js'
 import { QueryLane } from './queries.js'
 import { isOlderRelease } from './release.js'
 import { Routes, type RoutesOwner } from './routes.js'
+import type { AcceptedControlLane } from './tunnel.js'
 
 /** Logged for a member that we reach, but that neither dials us nor asks for a callback. */
 const UNHEARD = 'the remote member does not reach this one: check --initial-advertise-peer-urls'
@@ -192,13 +193,13 @@ export class Peer implements LaneOwner, RoutesOwner {
   // ---- called by the routes
 
   otherUrls(): readonly string[] {
-    const advertised = this.#hooks.controlOf(this.id)?.hello.peerUrls ?? []
+    const advertised = this.#detourOffer()?.hello.peerUrls ?? []
     return [...(areUrls(advertised) ? advertised : []), ...(this.#context.options.otherUrlsOf?.(this.id) ?? [])]
   }
 
   callback(): Route | undefined {
     const offer = () => {
-      const control = this.#hooks.controlOf(this.id)
+      const control = this.#detourOffer()
       return control?.hello.callsBack === true ? control : undefined
     }
     const connect = (): Socket => {
@@ -207,6 +208,11 @@ export class Peer implements LaneOwner, RoutesOwner {
       return control.connect()
     }
     return offer() === undefined ? undefined : { url: CALLBACK_URL, isDetour: true, connect }
+  }
+
+  /** Returns the member's control lane to us, if the detours in its hello count. */
+  #detourOffer(): AcceptedControlLane | undefined {
+    return this.#context.options.mustShowUrls?.(this.id) === true ? undefined : this.#hooks.controlOf(this.id)
   }
 
   async probe(url: string): Promise<string | undefined> {

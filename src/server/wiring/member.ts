@@ -158,6 +158,8 @@ export class MemberWiring {
       history,
       historyClaim: () => history.claim,
       hasServed: (id) => wiring.member.cluster.servedVoters.has(id),
+      // Anybody can claim a listed URL. A member that was admitted for one publishes only once it has been reached there.
+      mustShowUrls: (id) => choice.known.urlsLeftTo(id).length > 0 && state.membership.get(id)?.clientUrls.length === 0,
       onOtherOrigin: (...met) => wiring.#onOtherOrigin(...met),
       ...olderMembers.networkHooks,
     })

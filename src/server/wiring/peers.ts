@@ -57,7 +57,7 @@ export function createNetwork(
   tracing: Pick<Tracing, 'onTraced'> | undefined,
   handshake: Pick<
     PeerNetworkOptions,
-    'hasServed' | 'origin' | 'historyClaim' | 'history' | 'onOtherOrigin' | 'onOlderRelease'
+    'hasServed' | 'mustShowUrls' | 'origin' | 'historyClaim' | 'history' | 'onOtherOrigin' | 'onOlderRelease'
   >,
 ): RaftNetwork {
   const onTraced = tracing === undefined ? undefined : tracing.onTraced.bind(tracing)
