@@ -223,7 +223,7 @@ export function buildConsensusGroup(
   const witness =
     requests &&
     new WitnessReport({
-      node: requests.viewOf(node),
+      node,
       url: witnessStore.url,
       requests,
       membership,

@@ -26,7 +26,7 @@ export interface WitnessView {
 export interface WitnessReportParts {
   readonly node: Pick<RawNode, 'witnessStatus' | 'isAlone' | 'isLeaderAlone' | 'leader' | 'term'>
   readonly url: string
-  readonly requests: { readonly failure: string }
+  readonly requests: { readonly failure: string; readonly isTrusted: boolean }
   readonly membership: Pick<Membership, 'get'>
   readonly logger: Logger
   readonly eventHistory: EventHistory
@@ -56,7 +56,7 @@ export class WitnessReport {
   constructor(parts: WitnessReportParts) {
     this.#parts = parts
     const { metrics, node } = parts
-    const isCovered = (): boolean => ['protected', 'resting'].includes(node.witnessStatus!.state)
+    const isCovered = (): boolean => ['protected', 'resting'].includes(this.#stateNow())
     metrics.gaugeFrom('quorate_witness_protected', 'Whether this member would go on without its partner.', () =>
       Number(isCovered()),
     )
@@ -64,7 +64,7 @@ export class WitnessReport {
   }
 
   get view(): WitnessView {
-    const { state } = this.#parts.node.witnessStatus!
+    const state = this.#stateNow()
     if (state === 'resting' || state === 'protected') return { state, text: '', isProblem: false }
     const isProblem = state === 'alone' || this.#isProblem
     return { state: state === 'alone' ? state : 'unprotected', text: this.#textOf(state), isProblem }
@@ -86,7 +86,7 @@ export class WitnessReport {
     const status = node.witnessStatus!
     // Without its bucket, a member that is alone would not serve after a restart. That deserves the warning too.
     const state =
-      status.state === 'alone' && (status.isFailing || !status.hasRecord) ? 'alone and failing' : status.state
+      status.state === 'alone' && (status.isFailing || !status.hasRecord) ? 'alone and failing' : this.#stateNow()
     if (state !== this.#state) [this.#state, this.#stateSinceMs] = [state, nowMs]
     const isHeldUp = state === 'waits for other cluster'
     this.#parts.eventHistory.waits('begin to serve', isHeldUp ? this.#textOf(state) : undefined)
@@ -102,6 +102,12 @@ export class WitnessReport {
     if (nowMs - this.#stateSinceMs < GRACE_MS || this.#warned === state) return
     this.#warned = state
     logger.warn('the witness does not protect this member', { cause: this.view.text, event: 'setting' })
+  }
+
+  /** A store that its check may yet refuse protects nobody. */
+  #stateNow(): WitnessState {
+    const { state } = this.#parts.node.witnessStatus!
+    return state === 'protected' && !this.#parts.requests.isTrusted ? 'requests fail' : state
   }
 
   #textOf(state: Exclude<WitnessState, 'resting' | 'protected'>): string {

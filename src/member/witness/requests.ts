@@ -4,7 +4,6 @@ import { type MemberId, SerialQueue, errorText, hexId, untilAborted } from '../.
 import type { Ticket, WitnessRequest, WitnessResponse } from '../../core/raft/index.js'
 import type { Clock, LogStorage, Random, WitnessStore } from '../../env/index.js'
 import { readRecord, swapRecord } from './record.js'
-import type { WitnessReportParts } from './report.js'
 import { StoreCheck } from './store-check.js'
 import { type TicketStorage, encodeTicket } from './ticket.js'
 import { WriteTurns } from './write-turns.js'
@@ -41,15 +40,9 @@ export class WitnessRequests {
     return this.#check.refusal ?? this.#failure ?? this.#check.doubt ?? 'no response'
   }
 
-  /** Returns the node as operators see it. It knows nothing of the check, and a store that may yet be refused protects nobody. */
-  viewOf(node: WitnessReportParts['node']): WitnessReportParts['node'] {
-    const check = this.#check
-    return new Proxy(node, {
-      get(_, name: keyof typeof node) {
-        const isEarly = name === 'witnessStatus' && node[name]?.state === 'protected' && check.doubt !== undefined
-        return isEarly ? { ...node.witnessStatus, state: 'requests fail' } : node[name]
-      },
-    })
+  /** Whether the store has passed all of its check. */
+  get isTrusted(): boolean {
+    return this.#check.doubt === undefined
   }
 
   /** Carries out a request, and aborts the one before it. Never rejects. */
