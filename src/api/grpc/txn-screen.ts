@@ -142,7 +142,7 @@ export class TxnScreen {
 const noMemory = (items: number, itemsMax: number): Status => ({
   code: Code.resourceExhausted,
   message:
-    `etcdserver: no memory for a transaction: it has ${items} comparisons and operations; ` +
+    `etcdserver: no memory for a transaction: ${items} comparisons and operations do not fit; ` +
     `send at most ${itemsMax} at once, or raise the member's memory limit`,
 })
 

@@ -140,7 +140,7 @@ for (const [name, op] of Object.entries({
     const { server } = await start(t)
     t.equal(await txn(server.endpoint, PUT), 'ok', 'gets that find their key take the most')
     const refusal = await txn(server.endpoint, HUGE)
-    const advice = /^etcdserver: no memory for a transaction: it has 208420 .* at most (\d+) at once/.exec(refusal)
+    const advice = /^etcdserver: no memory for a transaction: 208420 .* at most (\d+) at once/.exec(refusal)
     t.ok(advice, refusal)
     // The nested transactions count too: 111 for a thousand operations.
     const largest = spread(Number(advice![1]) / 1.111, op)
