@@ -46,3 +46,15 @@ t.test('frees released entries unless they are kept, and tells the size of the r
   await log.release(index(3))
   t.same([await log.read(index(3)), await log.read(index(4))], [[], [entry(4, 1)]])
 })
+
+t.test('a hard state alone does not overtake the entries before it', async (t) => {
+  const logs = new MemoryLogs(new MemoryDisk(new HandClock()))
+  const log = await logs.create({ memberId: memberId(1n), clusterId: clusterId(2n) })
+  const hardState = { term: term(1), vote: NO_MEMBER, commit: index(0) }
+  const settled: string[] = []
+  await Promise.all([
+    log.append(undefined, [entry(1, 1)]).then(() => settled.push('entries')),
+    log.append(hardState, []).then(() => settled.push('hard state')),
+  ])
+  t.same(settled, ['entries', 'hard state'])
+})

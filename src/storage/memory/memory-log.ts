@@ -67,6 +67,7 @@ class LogState {
 class MemoryLog implements LogStorage {
   readonly #state: LogState
   readonly #disk: MemoryDisk
+  #lastWrite: Promise<void> | undefined
   #keptAfter = Infinity
   #isClosed = false
 
@@ -77,8 +78,9 @@ class MemoryLog implements LogStorage {
 
   async append(hardState: LogHardState | undefined, entries: readonly LogEntry[]): Promise<void> {
     this.#open().append(hardState, entries)
-    // A hard state alone need not be durable (`LogStorage`).
-    if (entries.length > 0) await this.#disk.written()
+    if (entries.length > 0) this.#lastWrite = this.#disk.written()
+    // A hard state alone need not be durable (`LogStorage`), but Raft stops if it overtakes an earlier write.
+    await this.#lastWrite
   }
 
   async saveSnapshot(snapshot: LogSnapshot): Promise<void> {
@@ -94,7 +96,8 @@ class MemoryLog implements LogStorage {
     state.snapshot = snapshot
     state.entries = []
     state.append(hardState, entries)
-    await this.#disk.written()
+    this.#lastWrite = this.#disk.written()
+    await this.#lastWrite
   }
 
   async release(index: Index): Promise<void> {
