@@ -78,7 +78,10 @@ t.test('without the bucket, a member that is alone serves on', async (t) => {
 t.test('without the bucket, the pair serves and warns, and no probe fails', async (t) => {
   await encrypted.start()
   for (const member of cluster.members) {
-    await waitFor('a warning', () => warningsOfWitness(member).some((text) => text.includes('cannot be used')))
+    // A slow check of the store may have caused an earlier warning.
+    await waitFor('a warning', () =>
+      warningsOfWitness(member).some((text) => /cannot be used.*ServiceUnavailable/.test(text)),
+    )
     await writeAt(member)
     t.same(await gaugesOf(member), { protected: 0, alone: 0 })
     t.same(await probesOf(member), [200, 200, 200])

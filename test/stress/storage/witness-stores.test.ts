@@ -40,7 +40,7 @@ t.test('a pair refuses SeaweedFS 4.09, and never reports protection', { skip: mi
   const { directUrl } = await ObjectStorage.startSeaweedFs(workbench, 'weed-4.09')
   const env = storageEnvironment(directUrl, workbench.directory())
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 2, flags: [WITNESS_FLAG], env })
-  for (const member of cluster.members) await waitForLog(member, /lets two writes with the same condition both succeed/)
+  for (const member of cluster.members) await waitForWitness(member, ({ text }) => text.includes('both succeed'))
   for (const { log } of cluster.members) t.notMatch(log, /the witness protects this member/)
 })
 
