@@ -223,7 +223,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     if (this.#state !== 'open') return
     const call = this.#call!
     // The name must precede the first message that this member sends as a part of that history.
-    this.#isPingDue ||= this.#toldHistory !== this.#context.options.history?.name
+    this.#isPingDue ||= this.#toldHistory === undefined && this.#context.options.history?.name !== undefined
     while (this.#hasOutput() && call.isWritable) {
       if (this.#isPingDue) this.#ping(call)
       else if (this.#probe !== undefined) this.#writeProbe(call, this.#probe)
