@@ -97,7 +97,10 @@ export class Lifecycle {
   /** Keeps a new or restored cluster from serving while another one keeps the witness's record alive. */
   async #awaitWitness(): Promise<void> {
     const { node } = this.#loop.consensus.driver
-    while (!this.isClosing && node.witnessStatus?.mayServe === false) await sleep(this.#parts.clock, WITNESS_CHECK_MS)
+    while (!this.isClosing && node.witnessStatus?.mayServe === false) {
+      if (node.role === 'leader') await this.#loop.cluster.publisher.nameHistory()
+      await sleep(this.#parts.clock, WITNESS_CHECK_MS)
+    }
   }
 
   #startUpkeep(): void {

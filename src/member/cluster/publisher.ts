@@ -72,6 +72,17 @@ export class AttributePublisher {
   }
 
   /**
+   * Makes one attempt to name the history of a cluster that must not serve yet. Without a name, this member would follow
+   * and elect the members of an older history with the same IDs. The entry has no client URLs, since those mean that a
+   * member has served.
+   */
+  async nameHistory(): Promise<void> {
+    const { self, name, history, proposer } = this.#options
+    const offer = history.offer()
+    if (offer !== '') await proposer.submitAsync(publishRequest(self, name, [], offer))
+  }
+
+  /**
    * Called after a snapshot was installed. It may cover the proposed entry, whose result then never arrives. So the
    * attempt counts as successful if the new membership has this member's attributes.
    */

@@ -80,6 +80,13 @@ export function startNode(
   historyName: () => HistoryName | undefined,
 ): RawNode {
   const { recovered } = openedLog
+  let hasServed = false
+  // A history has its name before that, if its cluster waits for the witness.
+  const owner = (): HistoryName | undefined => {
+    hasServed ||= membership.members().some(({ clientUrls }) => clientUrls.length > 0)
+    hasServed ||= membership.removedIds().length > 0
+    return hasServed ? (historyName() ?? EARLIER_HISTORY) : undefined
+  }
   return new RawNode(
     {
       id: openedLog.memberId,
@@ -96,9 +103,7 @@ export function startNode(
       random,
       witness: witnessStore && {
         clusterId: openedLog.clusterId,
-        owner: () =>
-          historyName() ??
-          (membership.members().some(({ clientUrls }) => clientUrls.length > 0) ? EARLIER_HISTORY : undefined),
+        owner,
         pollTicks: Math.ceil(WITNESS_POLL_MS / options.heartbeatMs),
         timeoutTicks: Math.ceil(WITNESS_TIMEOUT_MS / options.heartbeatMs),
       },

@@ -1,0 +1,72 @@
+// Starts that wait for the witness: a new cluster beside a living record, and a member before its first read.
+//
+// Runs: computing
+import assert from 'node:assert/strict'
+import { WITNESS } from './server/bucket.js'
+import { KV } from './server/client.js'
+import type { Machine } from './server/machine.js'
+import { type Stage, playAll, putOf } from './server/stage.js'
+
+const sleep = (stage: Stage, ms: number) => stage.world.timeline.sleep(ms)
+
+/** Resolves with the leader first. */
+async function protectedPair(stage: Stage): Promise<[Machine, Machine]> {
+  const { machines } = stage.world
+  await stage.until('a protected pair', () =>
+    machines.every(({ isServing, witness }) => isServing && witness?.state === 'protected'),
+  )
+  return machines.toSorted((a, b) => b.ledTerm - a.ledTerm) as [Machine, Machine]
+}
+
+async function startPair(stage: Stage, ...flags: string[]): Promise<[Machine, Machine]> {
+  await stage.bootstrapOnce(2, 'new', WITNESS, ...flags)
+  return protectedPair(stage)
+}
+
+async function servesNothing(stage: Stage, ...machines: Machine[]): Promise<void> {
+  const serves = () => machines.some(({ isServing }) => isServing)
+  assert(!(await stage.world.timeline.until(serves, 20_000)), 'a member serves')
+}
+
+await playAll({
+  async 'empty members that wait do not elect a stale one'(stage) {
+    const [holder, stale] = await startPair(stage)
+    await sleep(stage, 6000)
+    stale.kill()
+    await stage.put(holder, 'alone')
+    const disks = await stale.disks.copy()
+    for (const machine of [holder, stale]) machine.wipe()
+    for (const machine of [holder, stale]) machine.startOnce()
+    await servesNothing(stage, holder, stale)
+    stale.kill()
+    stale.disks = disks
+    stale.startOnce()
+    assert(!(await stage.world.timeline.until(() => stale.ledTerm > 0, 20_000)), 'the stale member leads')
+  },
+
+  async 'a first member that waits does not elect its stale partner'(stage) {
+    const [founder] = (await stage.bootstrapOnce(1, 'new', WITNESS)) as [Machine]
+    const stale = stage.newMachine()
+    stale.startOnce([...stage.flags('join'), WITNESS])
+    await protectedPair(stage)
+    stale.kill()
+    await stage.put(founder, 'alone')
+    founder.wipe()
+    founder.startOnce()
+    await sleep(stage, 10_000)
+    stale.startOnce()
+    await servesNothing(stage, founder, stale)
+  },
+
+  async 'a first member that waits does not join its partner under its old ID'(stage) {
+    const [founder] = (await stage.bootstrapOnce(1, 'new', WITNESS)) as [Machine]
+    const partner = stage.newMachine()
+    partner.start([...stage.flags('join'), WITNESS])
+    await protectedPair(stage)
+    founder.wipe()
+    await stage.put(partner, 'alone')
+    founder.startOnce()
+    await servesNothing(stage, founder)
+    await stage.call(partner, KV.put, putOf('k'))
+  },
+})
