@@ -78,7 +78,7 @@ export class Lifecycle {
     const members = membership.members()
     if (members.length === 1 && members[0]!.id === openedLog.memberId) driver.campaign()
     else if (this.#options.initialTickAdvance) {
-      const tick = (): void => driver.tick()
+      const tick = (): void => driver.tick(true)
       this.#timers.push(advanceTicks(this.#parts, this.#options.electionTicks, () => leadership.leader, tick))
     }
     this.#leaseKeeper.open()

@@ -28,6 +28,8 @@ async function servesNothing(stage: Stage, ...machines: Machine[]): Promise<void
   assert(!(await stage.world.timeline.until(serves, 20_000)), 'a member serves')
 }
 
+const SLOW_ELECTIONS = ['--heartbeat-interval=100', '--election-timeout=5000']
+
 await playAll({
   async 'empty members that wait do not elect a stale one'(stage) {
     const [holder, stale] = await startPair(stage)
@@ -68,5 +70,26 @@ await playAll({
     founder.startOnce()
     await servesNothing(stage, founder)
     await stage.call(partner, KV.put, putOf('k'))
+  },
+
+  async 'a long election timeout does not shorten the wait of a new cluster'(stage) {
+    await startPair(stage)
+    stage.world.bucket.roundTripMs = 800
+    const second = [stage.newMachine(), stage.newMachine()]
+    for (const machine of second) machine.startOnce([...stage.flags('new', second), WITNESS, ...SLOW_ELECTIONS])
+    await servesNothing(stage, ...second)
+  },
+
+  async 'a long election timeout does not shorten the wait of an old copy'(stage) {
+    const [holder, stale] = await startPair(stage, ...SLOW_ELECTIONS)
+    await sleep(stage, 3000)
+    const copy = await holder.disks.copy()
+    stale.kill()
+    await stage.put(holder, 'alone')
+    holder.kill()
+    holder.disks = copy
+    stage.world.bucket.roundTripMs = 1500
+    for (const machine of [holder, stale]) machine.startOnce()
+    await servesNothing(stage, holder, stale)
   },
 })

@@ -138,11 +138,11 @@ export class RawNode {
 
   // --- Events ---
 
-  /** Advances the logical clock by one tick. */
-  tick(): void {
+  /** Advances the logical clock by one tick. `isEarly`: no time has passed, so the witness's timeouts must not run. */
+  tick(isEarly = false): void {
     if (this.raft.role === 'leader') tickLeader(this.raft)
     else tickElection(this.raft)
-    this.witness?.tick()
+    if (!isEarly) this.witness?.tick()
   }
 
   /**

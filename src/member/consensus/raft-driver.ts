@@ -177,9 +177,9 @@ export class RaftDriver {
     }
   }
 
-  tick(): void {
+  tick(isEarly = false): void {
     if (this.#stopped || this.#held !== undefined) return
-    this.node.tick()
+    this.node.tick(isEarly)
     this.pump()
   }
 
