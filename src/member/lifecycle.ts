@@ -28,6 +28,8 @@ export class Lifecycle {
   readonly #timers: Timer[] = []
   #purging: Promise<void> | undefined
   #isRemoved = false
+  /** The start waits for the witness. No client can renew a restored lease meanwhile, so leases do not age. */
+  #isHeldUp = false
   #refuses = false
   /** Term in which `handOver` was last called. */
   #handedOverIn: Term | undefined
@@ -98,9 +100,11 @@ export class Lifecycle {
   async #awaitWitness(): Promise<void> {
     const { node } = this.#loop.consensus.driver
     while (!this.isClosing && node.witnessStatus?.mayServe === false) {
+      this.#isHeldUp = true
       if (node.role === 'leader') await this.#loop.cluster.publisher.nameHistory()
       await sleep(this.#parts.clock, WITNESS_CHECK_MS)
     }
+    this.#isHeldUp = false
   }
 
   #startUpkeep(): void {
@@ -246,7 +250,7 @@ export class Lifecycle {
     const { leadership } = this.#loop.read
     const { driver } = this.#loop.consensus
     const { isMidEntry, appliedIndex } = machine
-    leaseClock.onTick(isMidEntry ? appliedIndex + 1 : undefined)
+    if (!this.#isHeldUp) leaseClock.onTick(isMidEntry ? appliedIndex + 1 : undefined)
     leadership.onTick(this.#parts.clock.monotonicMs())
     driver.tick()
     this.#loop.consensus.placement.tick(this.#handedOverIn !== undefined)

@@ -2,9 +2,11 @@
 //
 // Runs: computing
 import assert from 'node:assert/strict'
+import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { WITNESS } from './server/bucket.js'
-import { KV } from './server/client.js'
+import { KV, LEASE } from './server/client.js'
 import type { Machine } from './server/machine.js'
+import { restoreMember, saveSnapshot } from './server/slips.js'
 import { type Stage, playAll, putOf } from './server/stage.js'
 
 const sleep = (stage: Stage, ms: number) => stage.world.timeline.sleep(ms)
@@ -91,5 +93,26 @@ await playAll({
     stage.world.bucket.roundTripMs = 1500
     for (const machine of [holder, stale]) machine.startOnce()
     await servesNothing(stage, holder, stale)
+  },
+
+  async 'restored leases outlast the wait'(stage) {
+    const pair = await startPair(stage)
+    const [one] = pair
+    const { id: lease } = await stage.call(
+      one,
+      LEASE.leaseGrant,
+      messageOf(etcdserverpb.LeaseGrantRequest, { ttl: 60 }),
+    )
+    await stage.call(one, KV.put, Object.assign(putOf('leased'), { lease }))
+    const file = await saveSnapshot(stage, one)
+    for (const machine of pair) machine.wipe()
+    for (const machine of pair) await restoreMember(stage, machine, file, 'restored', pair)
+    for (const machine of pair) machine.startOnce()
+    await sleep(stage, 120_000)
+    await stage.serving(...pair)
+    await sleep(stage, 50_000)
+    assert.equal(await stage.count(one, 'leased'), 1)
+    await sleep(stage, 20_000)
+    assert.equal(await stage.count(one, 'leased'), 0)
   },
 })
