@@ -115,4 +115,14 @@ await playAll({
     await sleep(stage, 20_000)
     assert.equal(await stage.count(one, 'leased'), 0)
   },
+
+  async 'a member that waits stops at once'(stage) {
+    await startPair(stage)
+    const second = [stage.newMachine(), stage.newMachine()]
+    for (const machine of second) machine.startOnce([...stage.flags('new', second), WITNESS])
+    await sleep(stage, 10_000)
+    const startMs = stage.world.timeline.nowMs
+    await second[0]!.stop()
+    assert(stage.world.timeline.nowMs - startMs < 1000, `${stage.world.timeline.nowMs - startMs} ms`)
+  },
 })

@@ -33,6 +33,7 @@ export async function stopBesidePartner(
   await waitWhile(isReleasing, CATCH_UP_MS)
   await handOver()
   const isUsed = (): boolean =>
-    !['partner lacks witness', 'other record', 'other cluster'].includes(node.witnessStatus!.state)
+    node.witnessStatus!.mayServe &&
+    !['partner lacks witness', 'other record', 'other cluster', 'lost entries'].includes(node.witnessStatus!.state)
   await waitWhile(() => node.role !== 'leader' && !node.isLeaderAlone && isUsed(), CLAIM_MS)
 }
