@@ -116,6 +116,15 @@ await playAll({
     assert.equal(await stage.count(one, 'leased'), 0)
   },
 
+  async 'a new cluster does not wait for ever at a store that it finds unfit'(stage) {
+    const pair = await startPair(stage)
+    for (const machine of pair) machine.wipe()
+    stage.world.bucket.ignoresConditions = true
+    for (const machine of pair) machine.startOnce()
+    await sleep(stage, 120_000)
+    await stage.serving(...pair)
+  },
+
   async 'a member that waits stops at once'(stage) {
     await startPair(stage)
     const second = [stage.newMachine(), stage.newMachine()]

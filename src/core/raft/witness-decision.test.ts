@@ -33,7 +33,7 @@ function factsWith(...changes: readonly Change[]): WitnessFacts {
     requests: {
       ...{ hasRead: true, record, isCurrent: true, maySend: true, isPollDue: false, ageMs: 0, changes: 0 },
       ...{ isFailing: false, isInDoubt: false, isClaiming: false },
-      ...{ unwrittenPolls: 0, soundPolls: Infinity, runningPolls: 100 },
+      ...{ unwrittenPolls: 0, unreadPolls: 0, soundPolls: Infinity, runningPolls: 100 },
       ...merged('requests'),
     },
   } as unknown as WitnessFacts

@@ -37,6 +37,8 @@ const RECOVERY_POLLS = 1
 const REWRITE_POLLS = 20
 /** Time for which a start waits for the first read. A bucket that is down must not keep a cluster down. */
 const START_POLLS = 1 / 6
+/** Time without a read after which a new cluster stops waiting for another one. Its store is down, or was found unfit. */
+const UNREAD_POLLS = 6
 
 export interface WitnessFacts {
   readonly self: MemberId
@@ -186,8 +188,8 @@ const hasCaughtUp = (facts: WitnessFacts): boolean =>
 
 /** Tells whether the cluster may begin to serve. One that has served never stops for another cluster's record. */
 export function mayServe(facts: WitnessFacts): boolean {
-  const { hasRead, record, runningPolls, ageMs, isCurrent, isInDoubt } = facts.requests
-  if (hasServed(facts)) return true
+  const { hasRead, record, runningPolls, unreadPolls, ageMs, isCurrent, isInDoubt } = facts.requests
+  if (hasServed(facts) || unreadPolls >= UNREAD_POLLS) return true
   if (!hasRead) return runningPolls >= START_POLLS
   // A store that refuses to let an abandoned record be taken counts as one that is down.
   return !isForeign(facts, record) || (ageMs >= ABANDONED_MS && isCurrent && isInDoubt)

@@ -42,6 +42,8 @@ export interface RequestFacts {
   readonly isPollDue: boolean
   /** Time since this process has last tried to write the record; Infinity if it never has. */
   readonly unwrittenPolls: number
+  /** Time since the last read that has succeeded, or since the start. */
+  readonly unreadPolls: number
   /** Time since the last failure; Infinity without one. */
   readonly soundPolls: number
   /** Time since the start. */
@@ -156,6 +158,7 @@ export class RequestTracker {
       maySend: this.pending === undefined && this.#ticks - this.#failedTick >= pauseTicks,
       isPollDue: this.#ticks - this.#readTick >= periodTicks,
       unwrittenPolls: (this.#ticks - this.#writeTick) / pollTicks,
+      unreadPolls: (this.#ticks - this.#readTick) / pollTicks,
       soundPolls: (this.#ticks - this.#failedTick) / pollTicks,
       runningPolls: this.#ticks / pollTicks,
       ageMs: this.seen?.ageMs ?? 0,
