@@ -256,8 +256,10 @@ t.test('certificates are checked only with TLS, a certificate that is not genera
         t.match(errorOf(given), /would admit anybody, because \S*auto-tls checks no certificates/, flag)
       for (const given of formsOf({ ...checked, [auto]: true, ...own })) t.equal(outcomeOf(given), 'starts', flag)
       if (flag === ca) continue
-      for (const given of formsOf({ ...without(checked, ca), ...own }))
+      for (const given of formsOf({ ...without(checked, ca), ...own })) {
         t.match(errorOf(given), /because it has no CA file: set \S*trusted-ca-file, or remove/, flag)
+        t.equal(errorOf(given).includes("the system's CAs"), flag.endsWith('client-cert-auth'), flag)
+      }
     }
   }
   const names = { 'client-cert-allowed-hostname': ['a'] }

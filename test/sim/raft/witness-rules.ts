@@ -105,7 +105,7 @@ export const RULES: Readonly<Record<string, Rule>> = {
   },
   'own-vote': { seed: 51, options: CUT, edits: [[/ && facts\.hasOwnVote/, '']] },
   'synced-claim': {
-    seed: 194,
+    seed: 473,
     options: { ...CUT, crashes: 4 },
     edits: [[/facts\.stable >= facts\.tenure\.claimIndex/, 'true']],
   },
