@@ -53,8 +53,10 @@ await playAll({
       let losses = 0
       return async (name, ...rest) => (await store.swap(name, ...rest)) || (name !== 'witness' && ++losses === 60)
     })
+    // The refusal then comes later than the first warning.
+    stage.world.bucket.roundTripMs = 400
     for (const machine of machines) machine.startOnce()
-    for (let i = 0; i < 1000; i++) {
+    for (let i = 0; i < 2000; i++) {
       await stage.world.timeline.sleep(10)
       assert(!machines.some((machine) => machine.witness?.state === 'protected'))
     }

@@ -26,7 +26,7 @@ export interface WitnessView {
 export interface WitnessReportParts {
   readonly node: Pick<RawNode, 'witnessStatus' | 'isAlone' | 'isLeaderAlone' | 'leader' | 'term'>
   readonly url: string
-  readonly requests: { readonly failure: string; readonly isTrusted: boolean }
+  readonly requests: { readonly failure: string; readonly isTrusted: boolean; readonly isRefused: boolean }
   readonly membership: Pick<Membership, 'get'>
   readonly logger: Logger
   readonly eventHistory: EventHistory
@@ -51,7 +51,7 @@ export class WitnessReport {
   /** The state at the last tick, since when it has lasted, and the state of which the log has last warned. */
   #state: LoggedState | undefined
   #stateSinceMs = 0
-  #warned: LoggedState | undefined
+  #warned: LoggedState | 'refused' | undefined
 
   constructor(parts: WitnessReportParts) {
     this.#parts = parts
@@ -99,8 +99,10 @@ export class WitnessReport {
       return
     }
     this.#unprotectedSinceMs ??= nowMs
-    if (nowMs - this.#stateSinceMs < GRACE_MS || this.#warned === state) return
-    this.#warned = state
+    // The refusal of a distant store comes after the warning that its check has not ended.
+    const news = state === 'requests fail' && this.#parts.requests.isRefused ? 'refused' : state
+    if (nowMs - this.#stateSinceMs < GRACE_MS || this.#warned === news) return
+    this.#warned = news
     logger.warn('the witness does not protect this member', { cause: this.view.text, event: 'setting' })
   }
 

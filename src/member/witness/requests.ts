@@ -45,6 +45,10 @@ export class WitnessRequests {
     return this.#check.doubt === undefined
   }
 
+  get isRefused(): boolean {
+    return this.#check.refusal !== undefined
+  }
+
   /** Carries out a request, and aborts the one before it. Never rejects. */
   async run(request: WitnessRequest): Promise<WitnessResponse> {
     this.#running.abort(new Error('timed out'))

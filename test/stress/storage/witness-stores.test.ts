@@ -24,7 +24,9 @@ for (const [name, tool, start] of FIT) {
   t.test(`a pair uses ${name} without a proxy between`, { skip: missing(tool) }, async (t) => {
     const workbench = new Workbench(t)
     const env = storageEnvironment((await start(workbench)).directUrl, workbench.directory())
-    const cluster = await workbench.startCluster({ kind: 'quorate', size: 2, flags: [WITNESS_FLAG], env })
+    // On a busy machine, the victim would claim for a moment of silence just before it is killed.
+    const flags = [...STEADY_LEADER, WITNESS_FLAG]
+    const cluster = await workbench.startCluster({ kind: 'quorate', size: 2, flags, env })
     for (const [victim, survivor] of [cluster.members, cluster.members.toReversed()]) {
       await waitProtected(cluster.members)
       await victim!.kill()
