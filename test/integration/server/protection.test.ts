@@ -258,7 +258,7 @@ t.test('certificates are checked only with TLS, a certificate that is not genera
       if (flag === ca) continue
       for (const given of formsOf({ ...without(checked, ca), ...own })) {
         t.match(errorOf(given), /because it has no CA file: set \S*trusted-ca-file, or remove/, flag)
-        t.equal(errorOf(given).includes("the system's CAs"), flag.endsWith('client-cert-auth'), flag)
+        t.equal(String(errorOf(given)).includes("the system's CAs"), flag.endsWith('client-cert-auth'), flag)
       }
     }
   }
