@@ -11,7 +11,7 @@ import { listenSpecs } from '../address.js'
 import { getFromMember } from '../http-client.js'
 import { ServicePort } from '../service-port.js'
 import { opensslCiphers } from './cipher-suites.js'
-import { CHECK_MS, GRACE_MS, OpenConnections } from './open-connections.js'
+import { CHECK_MS, GRACE_MS, OpenConnections, onDistrusted } from './open-connections.js'
 import { peerRequestOptions, startPeerTls, withOpenConnections } from './peer-tls.js'
 import { RevocationFile } from './revocation-file.js'
 import { tlsFiles, trustedCas } from './tls-files.js'
@@ -101,8 +101,18 @@ async function scene(t: Test, side: 'accepted' | 'dialed', trusted: readonly str
     for (const [name, socket] of sockets) if (await isOpen(socket)) names += name
     return names
   }
-  return { lab, caFile, pemOf, trust, open, check, after, listen, dialing }
+  return { lab, caFile, pemOf, trust, open, check, after, listen, dialing, sockets }
 }
+
+t.test('a connection is asked to leave before it is closed', async (t) => {
+  const { lab, open, check, sockets } = await scene(t, 'dialed', ['old'])
+  await open('a', 'b')
+  const leaving: string[] = []
+  for (const [name, socket] of sockets) onDistrusted(socket, () => leaving.push(name))
+  lab.revoke('old', 'b')
+  for (let i = 0; i < 3 && leaving.length === 0; i++) await check()
+  t.same([leaving, await isOpen(sockets.get('b')!)], [['b'], true])
+})
 
 for (const side of ['accepted', 'dialed'] as const) {
   t.test(`${side}: a connection ends when its certificate or its intermediate CA is revoked`, async (t) => {
