@@ -624,6 +624,21 @@ await playAll({
     await timed(stage, 3000, 'the start', () => stage.serve(leader, [...stage.flags('new', [leader]), WITNESS]))
   },
 
+  async 'a restored cluster takes the record before it serves, also if its first attempt fails'(stage) {
+    const { leader, follower } = await startPair(stage)
+    const file = await saveSnapshot(stage, leader)
+    for (const machine of [leader, follower]) machine.wipe()
+    let attempts = 0
+    alterStores(stage, (store) => ({
+      swap: (name, ...rest) =>
+        name === 'witness' && ++attempts === 1 ? new Promise(() => undefined) : store.swap(name, ...rest),
+    }))
+    await sleep(stage, 180_000)
+    await restoreMember(stage, leader, file, 'restored', [leader])
+    await timed(stage, 5000, 'the start', () => stage.serve(leader, [...stage.flags('new', [leader]), WITNESS]))
+    assert.equal(stage.world.bucket.record!.holder, 'new')
+  },
+
   async 'forcing a cluster leaves the record of another one'(stage) {
     const { holder } = await leaveAlone(stage)
     const other = stage.newMachine()

@@ -32,7 +32,7 @@ function factsWith(...changes: readonly Change[]): WitnessFacts {
     tenure: { note: NOTE, freshIndex: 4, ...merged('tenure') },
     requests: {
       ...{ hasRead: true, record, isCurrent: true, maySend: true, isPollDue: false, ageMs: 0, changes: 0 },
-      ...{ isFailing: false, isInDoubt: false, isClaiming: false },
+      ...{ isFailing: false, setbacks: 0, isInDoubt: false, isClaiming: false },
       ...{ unwrittenPolls: 0, unreadPolls: 0, soundPolls: Infinity, runningPolls: 100 },
       ...merged('requests'),
     },
@@ -151,6 +151,13 @@ const ROWS: Record<string, readonly [step: string, state: string, ...Change[]]> 
   'so does one of 0.11.0': ['wait', 'other cluster', { record: { id: 8, owner: undefined } }],
   'it is gone': ['create', 'other cluster', FOREIGN, ABANDONED],
   'the store has just failed': ['wait', 'other cluster', FOREIGN, ABANDONED, { requests: { soundPolls: 0.5 } }],
+  'so has the attempt to take it': [
+    'create',
+    'other cluster',
+    FOREIGN,
+    ABANDONED,
+    { requests: { soundPolls: 0, isInDoubt: true } },
+  ],
   '0.11.0 has dropped the owner': ['wait', 'protected', { record: { owner: undefined } }],
   'a pair from 0.11.0 has lost its tickets': [
     'create',
@@ -188,8 +195,9 @@ t.test('only a cluster that has never served waits for the record', async (t) =>
     'a record that a new cluster has taken': [true, UNSERVED, { record: { holder: 'new', owner: undefined } }],
     'a record that a pair has just created': [false, UNSERVED, { record: { holder: 'new' } }],
     'an abandoned record': [false, UNSERVED, ABANDONED],
-    'taking it has failed': [false, UNSERVED, ABANDONED, { requests: { isInDoubt: true, isCurrent: false } }],
-    'and it is unchanged': [true, UNSERVED, ABANDONED, { requests: { isInDoubt: true } }],
+    'taking it has failed': [false, UNSERVED, ABANDONED, { requests: { setbacks: 4, isCurrent: false } }],
+    'and it is unchanged': [true, UNSERVED, ABANDONED, { requests: { setbacks: 4 } }],
+    'it has failed only once': [false, UNSERVED, ABANDONED, { requests: { setbacks: 1, isInDoubt: true } }],
   }
   for (const [name, [expected, ...changes]] of Object.entries(rows))
     t.equal(mayServe(factsWith(...changes)), expected, name)

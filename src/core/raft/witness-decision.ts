@@ -39,6 +39,8 @@ const REWRITE_POLLS = 20
 const START_POLLS = 1 / 6
 /** Time without a read after which a new cluster stops waiting for another one. Its store is down, or was found unfit. */
 const UNREAD_POLLS = 6
+/** Failed attempts to take an abandoned record, after which a new cluster serves. The first may wait for the store's check. */
+const ATTEMPTS_MAX = 4
 
 export interface WitnessFacts {
   readonly self: MemberId
@@ -188,11 +190,11 @@ const hasCaughtUp = (facts: WitnessFacts): boolean =>
 
 /** Tells whether the cluster may begin to serve. One that has served never stops for another cluster's record. */
 export function mayServe(facts: WitnessFacts): boolean {
-  const { hasRead, record, runningPolls, unreadPolls, ageMs, isCurrent, isInDoubt } = facts.requests
+  const { hasRead, record, runningPolls, unreadPolls, ageMs, isCurrent, setbacks } = facts.requests
   if (hasServed(facts) || unreadPolls >= UNREAD_POLLS) return true
   if (!hasRead) return runningPolls >= START_POLLS
   // A store that refuses to let an abandoned record be taken counts as one that is down.
-  return !isForeign(facts, record) || (ageMs >= ABANDONED_MS && isCurrent && isInDoubt)
+  return !isForeign(facts, record) || (ageMs >= ABANDONED_MS && isCurrent && setbacks >= ATTEMPTS_MAX)
 }
 
 // --- The owner ---
@@ -208,8 +210,11 @@ const isForeign = (facts: WitnessFacts, record: WitnessRecord | undefined): bool
   record !== undefined && !isOwn(facts, record) && (record.holder !== 'new' || record.owner !== undefined)
 
 /** Nobody writes to a record that another cluster keeps alive. */
-const mayReplace = (facts: WitnessFacts, record: WitnessRecord | undefined): boolean =>
-  !isForeign(facts, record) || (facts.requests.ageMs >= ABANDONED_MS && facts.requests.soundPolls >= RECOVERY_POLLS)
+function mayReplace(facts: WitnessFacts, record: WitnessRecord | undefined): boolean {
+  const { ageMs, soundPolls, isInDoubt } = facts.requests
+  // A swap that is in doubt was allowed for this very version, and may be repeated.
+  return !isForeign(facts, record) || (ageMs >= ABANDONED_MS && (soundPolls >= RECOVERY_POLLS || isInDoubt))
+}
 
 const isOwnClaim = ({ ticket, self, term }: WitnessFacts, record: WitnessRecord): boolean =>
   record.id === ticket?.id && record.holder === self && record.term === term

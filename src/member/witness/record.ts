@@ -48,6 +48,7 @@ export function decodeRecord(bytes: Uint8Array): (WitnessRecord & { readonly url
   const { id, term: ofTerm, index: at, nonce } = numbers
   if (quorateWitness !== FORMAT || !isHexId(cluster) || !isCount(ofTerm) || !isCount(at)) return undefined
   if (typeof url !== 'string' || !isCount(id) || !isCount(nonce) || id === 0 || nonce === 0) return undefined
+  if (owner !== parseHistoryName(owner)) return undefined
   const record = {
     url,
     clusterId: clusterId(BigInt(`0x${cluster}`)),
