@@ -205,7 +205,7 @@ const results = {
       assert.match(leader.metrics, /^quorate_autopilot_waiting_seconds 3\d/m)
       a.wipe()
       await stage.until('the removal', () => world.counts.has('log: removed a member that was away for too long'))
-      assert.match(leader.metrics, /^quorate_leader_link_bad\{To="[\da-f]+"\} 0$/m)
+      assert.doesNotMatch(leader.metrics, /^quorate_leader_link_bad\{/m)
     },
     { flags: [...BASE_FLAGS, '--quorate-remove-after=20s'] },
   ),
