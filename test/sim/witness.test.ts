@@ -621,7 +621,10 @@ await playAll({
     alterStores(stage, () => ({ swap: () => Promise.reject(new Error('access denied')) }))
     await sleep(stage, 180_000)
     await restoreMember(stage, leader, file, 'restored', [leader])
-    await timed(stage, 3000, 'the start', () => stage.serve(leader, [...stage.flags('new', [leader]), WITNESS]))
+    leader.startOnce([...stage.flags('new', [leader]), WITNESS])
+    await sleep(stage, 25_000)
+    assert(!leader.isServing, 'a short outage of the store lets it serve beside the record')
+    await timed(stage, 15_000, 'the start', () => stage.serving(leader))
   },
 
   async 'a restored cluster takes the record before it serves, also if its first attempt fails'(stage) {

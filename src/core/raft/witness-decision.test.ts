@@ -61,7 +61,7 @@ function factsWith(...changes: readonly Change[]): WitnessFacts {
       ageMs: 0,
       changes: 0,
       isFailing: false,
-      setbacks: 0,
+      failedSwaps: 0,
       isInDoubt: false,
       isClaiming: false,
       unwrittenPolls: 0,
@@ -192,6 +192,13 @@ const ROWS: Record<string, readonly [step: string, state: string, ...Change[]]> 
     ABANDONED,
     { requests: { soundPolls: 0, isInDoubt: true } },
   ],
+  'so have four attempts': [
+    'wait',
+    'other cluster',
+    FOREIGN,
+    ABANDONED,
+    { requests: { soundPolls: 0, isInDoubt: true, failedSwaps: 4 } },
+  ],
   '0.11.0 has dropped the owner': ['wait', 'protected', { record: { owner: undefined } }],
   'a pair from 0.11.0 has lost its tickets': [
     'create',
@@ -229,9 +236,20 @@ t.test('only a cluster that has never served waits for the record', async (t) =>
     'a record that a new cluster has taken': [true, UNSERVED, { record: { holder: 'new', owner: undefined } }],
     'a record that a pair has just created': [false, UNSERVED, { record: { holder: 'new' } }],
     'an abandoned record': [false, UNSERVED, ABANDONED],
-    'taking it has failed': [false, UNSERVED, ABANDONED, { requests: { setbacks: 4, isCurrent: false } }],
-    'and it is unchanged': [true, UNSERVED, ABANDONED, { requests: { setbacks: 4 } }],
-    'it has failed only once': [false, UNSERVED, ABANDONED, { requests: { setbacks: 1, isInDoubt: true } }],
+    'taking it has failed': [false, UNSERVED, ABANDONED, { requests: { failedSwaps: 5, isCurrent: false } }],
+    'and it is unchanged': [true, UNSERVED, ABANDONED, { requests: { failedSwaps: 5 } }],
+    'the read that would show that is on its way': [
+      false,
+      UNSERVED,
+      ABANDONED,
+      { requests: { failedSwaps: 5, maySend: false } },
+    ],
+    'it has failed only without a pause': [
+      false,
+      UNSERVED,
+      ABANDONED,
+      { requests: { failedSwaps: 4, isInDoubt: true } },
+    ],
   }
   for (const [name, [expected, ...changes]] of Object.entries(rows))
     t.equal(mayServe(factsWith(...changes)), expected, name)

@@ -39,8 +39,8 @@ const REWRITE_POLLS = 20
 const START_POLLS = 1 / 6
 /** Time without a read after which a new cluster stops waiting for another one. Its store is down, or was found unfit. */
 const UNREAD_POLLS = 6
-/** Failed attempts to take an abandoned record, after which a new cluster serves. The first may wait for the store's check. */
-const ATTEMPTS_MAX = 4
+/** Attempts to take an abandoned record that need no `RECOVERY_POLLS` between them. The first may wait for the store's check. */
+const QUICK_ATTEMPTS = 4
 
 export interface WitnessFacts {
   readonly self: MemberId
@@ -190,11 +190,12 @@ const hasCaughtUp = (facts: WitnessFacts): boolean =>
 
 /** Tells whether the cluster may begin to serve. One that has served never stops for another cluster's record. */
 export function mayServe(facts: WitnessFacts): boolean {
-  const { hasRead, record, runningPolls, unreadPolls, ageMs, isCurrent, setbacks } = facts.requests
+  const { hasRead, record, runningPolls, unreadPolls, ageMs, isCurrent, maySend, failedSwaps } = facts.requests
   if (hasServed(facts) || unreadPolls >= UNREAD_POLLS) return true
   if (!hasRead) return runningPolls >= START_POLLS
-  // A store that refuses to let an abandoned record be taken counts as one that is down.
-  return !isForeign(facts, record) || (ageMs >= ABANDONED_MS && isCurrent && setbacks >= ATTEMPTS_MAX)
+  // A store that refuses to let an abandoned record be taken, even after a pause, counts as one that is down.
+  const isStillAbandoned = ageMs >= ABANDONED_MS && isCurrent && maySend
+  return !isForeign(facts, record) || (isStillAbandoned && failedSwaps > QUICK_ATTEMPTS)
 }
 
 // --- The owner ---
@@ -211,9 +212,10 @@ const isForeign = (facts: WitnessFacts, record: WitnessRecord | undefined): bool
 
 /** Nobody writes to a record that another cluster keeps alive. */
 function mayReplace(facts: WitnessFacts, record: WitnessRecord | undefined): boolean {
-  const { ageMs, soundPolls, isInDoubt } = facts.requests
-  // A swap that is in doubt was allowed for this very version, and may be repeated.
-  return !isForeign(facts, record) || (ageMs >= ABANDONED_MS && (soundPolls >= RECOVERY_POLLS || isInDoubt))
+  const { ageMs, soundPolls, isInDoubt, failedSwaps } = facts.requests
+  // A swap that is in doubt was allowed for this very version. Endless repeats would beat the owner after an outage.
+  const mayRepeat = isInDoubt && failedSwaps < QUICK_ATTEMPTS
+  return !isForeign(facts, record) || (ageMs >= ABANDONED_MS && (soundPolls >= RECOVERY_POLLS || mayRepeat))
 }
 
 const isOwnClaim = ({ ticket, self, term }: WitnessFacts, record: WitnessRecord): boolean =>

@@ -33,8 +33,8 @@ export interface RequestFacts {
   /** It was read, and is not believed to have changed since. */
   readonly isCurrent: boolean
   readonly isFailing: boolean
-  /** Failures in a row, not counting reads that have succeeded between swaps. */
-  readonly setbacks: number
+  /** Swaps in a row that have failed. */
+  readonly failedSwaps: number
   /** A swap that was given up could still change the record. */
   readonly isInDoubt: boolean
   /** A claim is on its way. */
@@ -155,7 +155,7 @@ export class RequestTracker {
       record: this.seen?.record,
       isCurrent: this.seen !== undefined && !this.isStale,
       isFailing: this.failures > 0,
-      setbacks: this.setbacks,
+      failedSwaps: this.#failedSwaps,
       isInDoubt: this.isInDoubt,
       isClaiming: isClaim(this.pending),
       maySend: this.pending === undefined && this.#ticks - this.#failedTick >= pauseTicks,
