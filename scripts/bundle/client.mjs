@@ -17,6 +17,7 @@ const ENTRY = 'connect'
 const HALVES = [
   [/(export const \w+RequestCodec: [^\n]*\{\n) {2}decode\([^]*?\n {2}\},\n/g, '$1'],
   [/(export const \w+ResponseCodec: [^\n]*\{\n[^]*?\n {2}\},\n) {2}encode\([^]*?\n {2}\},\n/g, '$1'],
+  [/^ {2}decodedBytes: .*\n/gm, ''],
 ]
 
 /**
