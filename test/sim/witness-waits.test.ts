@@ -33,6 +33,18 @@ async function servesNothing(stage: Stage, ...machines: Machine[]): Promise<void
 const SLOW_ELECTIONS = ['--heartbeat-interval=100', '--election-timeout=5000']
 
 await playAll({
+  async 'deleting the record of a pair that is gone ends the wait'(stage) {
+    const pair = await stage.bootstrapOnce(2, 'new', WITNESS)
+    await stage.until('a free record', () => stage.world.bucket.record?.holder === 'free')
+    for (const machine of pair) machine.wipe()
+    for (const machine of pair) machine.startOnce()
+    await stage.world.timeline.sleep(10_000)
+    assert(!pair.some(({ isServing }) => isServing))
+    stage.world.bucket.deleteRecord()
+    await stage.world.timeline.sleep(10_000)
+    assert(pair.every(({ isServing, witness }) => isServing && witness?.state === 'protected'))
+  },
+
   async 'empty members that wait do not elect a stale one'(stage) {
     const [holder, stale] = await startPair(stage)
     await sleep(stage, 6000)
