@@ -17,15 +17,15 @@ export interface ProcessMemory {
   /** Reads `availableBytes` and `source` again: a cgroup's limit can change. */
   readonly refresh?: () => void
   /**
-   * Collects garbage if unreachable buffers may exceed `bytesMax`, or the process grows beyond `residentBytesMax`.
-   * Cheap enough to call often. Absent if the server shares its process, as when it is embedded.
+   * Collects dead buffers if there are too many. Cheap enough to call often. Absent if the server shares its process, as
+   * when it is embedded.
    */
-  readonly boundDeadBuffers?: ((bytesMax: () => number, residentBytesMax: () => number) => void) | undefined
+  readonly boundGarbage?: () => void
   /**
    * Returns freed memory to the system. Called every `IDLE_MEMORY_PERIOD_MS`, with the bytes that the server is using.
    * Absent if the server shares its process, as when it is embedded.
    */
-  readonly giveBack?: ((heldBytes: number) => void) | undefined
+  readonly giveBack?: (heldBytes: number) => void
 }
 
 /** The memory budget of one buffer or cache. It varies with how much the server's other buffers use. */

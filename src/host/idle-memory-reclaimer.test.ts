@@ -9,7 +9,7 @@ function setUp(cores?: number) {
   const now = { runtime: 40, held: 0, garbage: 0, freed: 0, busy: 0 }
   const steps: string[] = []
   const heap = {
-    residentBytes: () => (now.runtime + now.held + now.garbage + now.freed) * MIB,
+    ownBytes: () => (now.runtime + now.held + now.garbage + now.freed) * MIB,
     objectBytes: () => 20 * MIB,
     busyPart: () => now.busy,
     trim() {
@@ -39,10 +39,9 @@ t.test('collects after the start and once after a burst, and not for memory that
   t.same([after({ freed: 30 }), after()], ['trim', ''], 'freed blocks need no collection')
 })
 
-t.test('under load it returns freed blocks, and leaves the garbage for the next rest', async (t) => {
+t.test('under load it waits for the next rest', async (t) => {
   const { after } = setUp()
-  t.same([after({ busy: 0.9, freed: 25 }), after()], ['trim', ''])
-  t.same([after({ garbage: 100 }), after(), after()], ['trim', 'trim', 'trim'])
+  t.same([after({ busy: 0.9, freed: 25, garbage: 100 }), after(), after()], ['', '', ''])
   t.same([after({ busy: 0 }), after()], ['trim', 'trim,shrink'])
 })
 

@@ -2,7 +2,7 @@
 // collection only when its old generation has grown, so an idle member would retain its garbage, and glibc retains the
 // pages of freed blocks.
 //
-// Under load, only glibc's free pages are returned. Rejected: collecting garbage then too. It adds pauses and CPU time.
+// Under load, garbage.ts bounds both.
 
 import type { Heap } from './v8-heap.js'
 
@@ -11,20 +11,18 @@ const GROWTH_BYTES_MIN = 4 * 1024 * 1024
 const GROWTH_PART_MIN = 1 / 8
 /** Above this multiple of the growth threshold, a collection also shrinks V8's heap, which discards optimised code. */
 const SHRINK_GROWTH = 4
-/** A busy member returns free pages only above this multiple of the growth threshold: it would soon need them again. */
-const LOADED_GROWTH = 6
 /** A member is under load while its thread is busy for more than this part of its time. */
 const BUSY_PART_MAX = 1 / 2
 /** A member is idle while its thread is busy for at most this part of its time. */
 const IDLE_PART_MAX = 1 / 32
 
-type Parts = Pick<Heap, 'residentBytes' | 'objectBytes' | 'busyPart' | 'trim' | 'startCollection'>
+type Parts = Pick<Heap, 'ownBytes' | 'objectBytes' | 'busyPart' | 'trim' | 'startCollection'>
 
 export class IdleMemoryReclaimer {
   readonly #heap: Parts
   readonly #busyPartMax: number
   /**
-   * Baseline for measuring growth: the resident memory after the last collection, minus the server's index, caches and
+   * Baseline for measuring growth: the anonymous memory after the last collection, minus the server's index, caches and
    * buffers. It consists of Node.js itself and compiled code.
    */
   #leastBytes = 0
@@ -58,10 +56,7 @@ export class IdleMemoryReclaimer {
     const state = this.#state
     const busyPart = heap.busyPart()
     this.#state = 'lean'
-    if (busyPart > BUSY_PART_MAX) {
-      if (this.#growth(heldBytes) > LOADED_GROWTH) heap.trim()
-      return
-    }
+    if (busyPart > BUSY_PART_MAX) return
     if (state !== 'collected' && this.#hasRisen && busyPart <= IDLE_PART_MAX) {
       this.#hasRisen = false
       return this.#collect(heldBytes, true)
@@ -71,7 +66,7 @@ export class IdleMemoryReclaimer {
     if (state === 'collected') {
       const mostHeldBytes = Math.max(heldBytes, this.#heldBytes)
       if (this.#growth(mostHeldBytes) > 1) this.#hasRisen = true
-      this.#leastBytes = heap.residentBytes() - mostHeldBytes
+      this.#leastBytes = heap.ownBytes() - mostHeldBytes
     }
     const growth = this.#growth(heldBytes)
     if (growth <= 1 || busyPart > this.#busyPartMax) return
@@ -85,9 +80,9 @@ export class IdleMemoryReclaimer {
     this.#heap.startCollection(shrinks)
   }
 
-  /** Returns the growth of the resident memory over its baseline, as a multiple of the threshold for a collection. */
+  /** Returns the growth of the anonymous memory over its baseline, as a multiple of the threshold for a collection. */
   #growth(heldBytes: number): number {
-    const extraBytes = this.#heap.residentBytes() - heldBytes
+    const extraBytes = this.#heap.ownBytes() - heldBytes
     this.#leastBytes = Math.min(this.#leastBytes, extraBytes)
     return (extraBytes - this.#leastBytes) / Math.max(GROWTH_BYTES_MIN, this.#heap.objectBytes() * GROWTH_PART_MIN)
   }

@@ -19,6 +19,7 @@ const [LOCK_SH, LOCK_EX, LOCK_NB, F_OFD_SETLK] = [1, 2, 4, 37]
 const [F_RDLCK, F_WRLCK] = [0, 1]
 const [IPPROTO_TCP, TCP_KEEPINTVL, TCP_KEEPCNT] = [6, 5, 6]
 const PR_SET_NAME = 15
+const [M_TRIM_THRESHOLD, M_MMAP_THRESHOLD] = [-1, -3]
 const [F_SETFD, POLLIN, POLLOUT, SIG_IGN, WNOHANG] = [2, 1, 4, 1, 1]
 const [ECHO, TCSANOW, POSIX_SPAWN_SETSIGDEF] = [8, 0, 4]
 /** Offset of `c_lflag` in `struct termios`. */
@@ -184,6 +185,16 @@ export const exitAtOnce = (code: number): void => void bind('void _exit(int)')?.
 
 /** Returns the free pages of the C library's heap to the system. Does nothing without glibc. */
 export const trimHeap = (): void => void bind('int malloc_trim(size_t)')?.(0)
+
+/**
+ * Makes glibc map each block from `mappedBytes` on by itself, and keep at most `keptBytes` free at the end of each
+ * thread's heap, where `trimHeap` does not reach. By default, it raises both after the largest block that was ever freed.
+ */
+export function setHeapThresholds(mappedBytes: number, keptBytes: number): void {
+  const mallopt = bind('int mallopt(int, int)')
+  mallopt?.(M_MMAP_THRESHOLD, mappedBytes)
+  mallopt?.(M_TRIM_THRESHOLD, keptBytes)
+}
 
 const checked = (result: number, what: string): number => {
   if (result >= 0) return result

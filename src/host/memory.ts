@@ -5,22 +5,39 @@ import { getHeapStatistics } from 'node:v8'
 import type { ProcessMemory } from '../env/index.js'
 import { cgroupLimitReader } from './cgroup.js'
 import { cpuLimit, readText } from './machine.js'
-import { DeadBufferCollector } from './dead-buffers.js'
+import { GarbageBound, type GarbageLimits } from './garbage.js'
 import { IdleMemoryReclaimer } from './idle-memory-reclaimer.js'
-import { V8Heap } from './v8-heap.js'
+import { setHeapThresholds } from './libc.js'
+import { V8Heap, residentBytes } from './v8-heap.js'
+import { afterCollections } from './v8-settings.js'
 
 /** The old generation gets at least this fraction of V8's default `heap_size_limit`. */
 const OLD_PART = 0.95
 
+/** Buffers from this size on are mapped. It exceeds a request, since each page of a new mapping costs a fault. */
+const MAPPED_BYTES = 2 * 2 ** 20
+/** Free memory that each of V8's threads keeps. Its compilers would leave 26 MiB. */
+const KEPT_BYTES = 2 ** 20
+const NO_LIMITS: GarbageLimits = { garbageBytes: Infinity, ownBytesMax: Infinity }
+
+export type Collector = Required<Pick<ProcessMemory, 'boundGarbage' | 'giveBack'>>
+
+/** Takes over the garbage collection of the process. So only a program that owns its process calls it, and once. */
+export function steerCollector(limits = (): GarbageLimits => NO_LIMITS): Collector {
+  setHeapThresholds(MAPPED_BYTES, KEPT_BYTES)
+  const heap = new V8Heap()
+  const [garbage, idleMemory] = [new GarbageBound(heap, limits), new IdleMemoryReclaimer(heap, cpuLimit())]
+  afterCollections((fullStartsMs) => garbage.onCollections(fullStartsMs))
+  return { boundGarbage: () => garbage.bound(), giveBack: (heldBytes) => idleMemory.giveBack(heldBytes) }
+}
+
 /** Describes this process's memory to a server. `share` is the fraction of it that the server may use. */
-export function processMemory(share = 1): ProcessMemory {
+export function processMemory(share = 1, collector?: Collector): ProcessMemory {
   const machineBytes = totalmem()
   const groupLimit = cgroupLimitReader(readText, 'memory')
   let groupBytes = groupLimit()
   const flags = [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' ')
   const oldMib = Number([...flags.matchAll(/max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1] ?? 0)
-  const heap = new V8Heap()
-  const [deadBuffers, idleMemory] = [new DeadBufferCollector(heap), new IdleMemoryReclaimer(heap, cpuLimit())]
   return {
     get availableBytes() {
       return Math.min(machineBytes, groupBytes)
@@ -31,9 +48,8 @@ export function processMemory(share = 1): ProcessMemory {
     },
     refresh: () => void (groupBytes = groupLimit()),
     share,
-    residentBytes: () => heap.residentBytes(),
-    boundDeadBuffers: share === 1 ? deadBuffers.bound.bind(deadBuffers) : undefined,
-    giveBack: share === 1 ? (heldBytes) => idleMemory.giveBack(heldBytes) : undefined,
+    residentBytes,
+    ...collector,
   }
 }
 
@@ -43,6 +59,6 @@ export function memoryUsage(): Omit<NodeJS.MemoryUsage, 'arrayBuffers'> {
     return process.memoryUsage()
   } catch {
     const { total_heap_size: heapTotal, used_heap_size: heapUsed, external_memory: external } = getHeapStatistics()
-    return { rss: new V8Heap().residentBytes(), heapTotal, heapUsed, external }
+    return { rss: residentBytes(), heapTotal, heapUsed, external }
   }
 }

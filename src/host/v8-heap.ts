@@ -4,14 +4,21 @@ import { performance } from 'node:perf_hooks'
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { trimHeap } from './libc.js'
+import { readText } from './machine.js'
+import { Generations } from './v8-settings.js'
 
 export interface Heap {
   nowMs(): number
-  residentBytes(): number
+  /** Anonymous memory of the process. The rest of its resident memory is files, which the system can take back. */
+  ownBytes(): number
   /** Size of all buffers, live or dead. */
   bufferBytes(): number
   /** Size of V8's own objects. */
   objectBytes(): number
+  /** Size of the pages that hold those objects. */
+  pageBytes(): number
+  /** Lets the young generation grow to about `youngBytes`, and the old one by `oldPercent` until a full collection. */
+  resize(youngBytes: number, oldPercent: number): void
   /** Returns the fraction of the time since the last call for which the main thread was busy. */
   busyPart(): number
   /** Runs a garbage collection synchronously, which blocks the event loop. */
@@ -24,7 +31,17 @@ export interface Heap {
 
 type Collect = (options?: { type: 'minor' }) => void
 
+/** Returns all resident memory of the process, or its peak if /proc is missing. */
+export function residentBytes(): number {
+  try {
+    return process.memoryUsage.rss()
+  } catch {
+    return process.resourceUsage().maxRSS * 1024
+  }
+}
+
 export class V8Heap implements Heap {
+  readonly #generations = new Generations()
   #collect: Collect | undefined
   #usage = performance.eventLoopUtilization()
 
@@ -32,13 +49,10 @@ export class V8Heap implements Heap {
     return performance.now()
   }
 
-  /** Falls back to the peak resident size if /proc is missing. */
-  residentBytes(): number {
-    try {
-      return process.memoryUsage.rss()
-    } catch {
-      return process.resourceUsage().maxRSS * 1024
-    }
+  /** Only Linux tells it apart from the files. */
+  ownBytes(): number {
+    const kib = /^RssAnon:\s+(\d+)/m.exec(readText('/proc/self/status'))?.[1]
+    return kib === undefined ? residentBytes() : Number(kib) * 1024
   }
 
   bufferBytes(): number {
@@ -47,6 +61,14 @@ export class V8Heap implements Heap {
 
   objectBytes(): number {
     return getHeapStatistics().used_heap_size
+  }
+
+  pageBytes(): number {
+    return getHeapStatistics().total_physical_size
+  }
+
+  resize(youngBytes: number, oldPercent: number): void {
+    this.#generations.resize(youngBytes, oldPercent)
   }
 
   busyPart(): number {

@@ -1,6 +1,6 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import t from 'tap'
-import { growthFactor, growthPercent } from './v8-settings.js'
+import { growthFactor } from './v8-settings.js'
 
 const MIB = 1024 * 1024
 
@@ -12,8 +12,9 @@ function largestYoungGeneration(isBounded: boolean, nodeOptions = ''): number {
   const url = new URL('./v8-settings.js', import.meta.url).href
   const script = `
     import { getHeapSpaceStatistics } from 'node:v8'
-    import { boundYoungGeneration } from ${JSON.stringify(url)}
-    if (${isBounded}) boundYoungGeneration()
+    import { Generations, afterCollections } from ${JSON.stringify(url)}
+    const generations = new Generations()
+    if (${isBounded}) afterCollections(() => generations.resize(Infinity, 100))
     const waiting = []
     let made = 0
     let largest = 0
@@ -31,11 +32,10 @@ function largestYoungGeneration(isBounded: boolean, nodeOptions = ''): number {
 }
 
 t.test('growth stops at the limit', async (t) => {
-  t.equal(growthFactor(1 * MIB), 2)
-  t.equal(growthFactor(8 * MIB), 2)
-  t.equal(growthFactor(16 * MIB), 1)
-  t.equal(growthFactor(32 * MIB), 1)
-  t.same([growthFactor(4 * MIB, 12 * MIB), growthFactor(8 * MIB, 12 * MIB)], [2, 1], 'earlier with little memory')
+  const factors = (wantedMib: number) => [1, 4, 8, 16, 32].map((mib) => growthFactor(mib * MIB, wantedMib * MIB))
+  t.same(factors(64), [2, 2, 2, 1, 1], 'at 16 MiB at the latest')
+  t.same(factors(15), [2, 2, 1, 1, 1], 'below the wanted size')
+  t.same(factors(1), [2, 2, 1, 1, 1], 'at 8 MiB at the earliest')
 })
 
 t.test('the young generation stops growing at the limit, unless a flag sets its size', async (t) => {
@@ -47,49 +47,26 @@ t.test('the young generation stops growing at the limit, unless a flag sets its 
   t.ok(largestYoungGeneration(true, '--max_semi_space_size=16') > 16, 'in the other spelling')
 })
 
-/** Returns the flags that V8 is given while the heap has each of these sizes in turn, and what V8 prints about them. */
-function growthFlags(
-  heapMibs: readonly number[],
-  nodeFlags: readonly string[] = [],
-  gapMs = 100,
-  kind = 'MAJOR',
-): [flags: string, stderr: string] {
-  const url = new URL('./v8-settings.js', import.meta.url).href
+/** Returns the flags that V8 is given for these percentages in turn, and what V8 prints about them. */
+function growthFlags(percents: readonly number[], nodeFlags: readonly string[] = []): [flags: string, stderr: string] {
   const script = `
     import { syncBuiltinESMExports } from 'node:module'
-    import hooks from 'node:perf_hooks'
     import v8 from 'node:v8'
-    import { boundFullCollections } from ${JSON.stringify(url)}
-    const sizes = ${JSON.stringify(heapMibs)}
+    import { Generations } from ${JSON.stringify(new URL('./v8-settings.js', import.meta.url).href)}
     const { setFlagsFromString } = v8
     v8.setFlagsFromString = (flag) => (console.log(flag), setFlagsFromString(flag))
-    v8.getHeapStatistics = () => ({ used_heap_size: sizes.shift() * ${MIB} })
-    let look
-    hooks.PerformanceObserver = function (callback) { return (look = callback), { observe() {} } }
     syncBuiltinESMExports()
-    boundFullCollections()
-    const detail = { kind: hooks.constants.NODE_PERFORMANCE_GC_${kind} }
-    for (let startTime = 0; look !== undefined && sizes.length > 0; startTime += ${gapMs})
-      look({ getEntries: () => [{ startTime, detail }] })`
-  const args = [...nodeFlags, '--input-type=module', '-e', script]
+    const generations = new Generations()
+    for (const percent of ${JSON.stringify(percents)}) generations.resize(0, percent)`
+  const args = ['--max-semi-space-size=1', ...nodeFlags, '--input-type=module', '-e', script]
   const { stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' })
   return [stdout, stderr]
 }
 
-t.test('the growth between full collections follows the size of the heap, unless a flag sets it', async (t) => {
-  t.equal(growthPercent(0), 300)
-  t.equal(growthPercent(64 * MIB), 200)
-  t.equal(growthPercent(1024 * MIB), 50)
-  t.same([growthPercent(128 * MIB, 32 * MIB), growthPercent(1024 * MIB, 32 * MIB)], [25, 10], 'with little memory')
-  const flags = (...percents: number[]) => [
-    percents.map((percent) => `--heap-growing-percent=${percent}\n`).join(''),
-    '',
-  ]
-  const sizes = [8, 8, 8, 64, 66, 1024]
-  t.same(growthFlags(sizes), flags(100, 300, 200, 50), 'V8 accepts them; a small change sets none')
-  t.same(growthFlags(sizes, [], 2000), flags(100, 50), 'a heap with rare full collections only doubles')
-  t.same(growthFlags(sizes, [], 100, 'MINOR'), flags(100, 50), 'minor ones do not count')
-  t.same(growthFlags([8, 64], ['--heap-growing-percent=10']), ['', ''])
+t.test("the old generation's growth is passed on to V8, unless a flag sets it", async (t) => {
+  const flags = [100, 50, 10].map((percent) => `--heap-growing-percent=${percent}\n`).join('')
+  t.same(growthFlags([100, 100, 95, 50, 10]), [flags, ''], 'a small change sets no flag')
+  t.same(growthFlags([100, 50], ['--heap-growing-percent=10']), ['', ''])
 })
 
 t.test('V8 accepts the fixed flags', async (t) => {

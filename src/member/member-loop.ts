@@ -248,6 +248,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
     this.consensus.catchUp.tick()
     this.write.space?.tick()
     this.write.proposer.onApplied()
+    this.#options.boundGarbage?.()
     this.consensus.driver.pump()
   }
 

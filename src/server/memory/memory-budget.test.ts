@@ -47,13 +47,11 @@ void t.test("the witness's client takes its memory from the other shares", async
 })
 
 void t.test('each balance bounds the garbage, also if no account has asked for memory', async (t) => {
-  const residentMax: number[] = []
-  const budget = budgetOf(
-    { memoryLimitBytes: 256 * MIB },
-    { boundDeadBuffers: (_, residentBytesMax) => residentMax.push(residentBytesMax()) },
-  )
+  let bounds = 0
+  const budget = budgetOf({ memoryLimitBytes: 256 * MIB }, { boundGarbage: () => bounds++ })
   budget.balance()
-  t.same(residentMax, [256 * MIB - budget.freeBytes / 2])
+  t.equal(bounds, 1)
+  t.equal(budget.ownBytesMax, 224 * MIB - budget.freeBytes / 2)
 })
 
 void t.test('idle connections give way to clients and to the key index, except the newest', async (t) => {

@@ -22,7 +22,7 @@ export const NODE_BYTES = 96 * MIB
 const IDLE_BYTES = 64 * MIB
 /** Memory of the witness's S3 client, with its code and TLS. */
 const WITNESS_BYTES = 24 * MIB
-/** Size of V8's young generation, included in `NODE_BYTES`. It is cut to half of `GARBAGE_PART` if that is less. */
+/** Size of V8's young generation, included in `NODE_BYTES`. It is about half of `GARBAGE_PART` if that is less. */
 const YOUNG_BYTES = 16 * MIB
 /**
  * Memory that is set aside if the limit is lowered at run time, as a fraction of the reduction. It covers V8's young
@@ -33,8 +33,8 @@ const UNSHRUNK = { part: 1 / 16, bytesMax: 32 * MIB }
 const LENT_PART = 1 / 2
 /** Fraction of the memory limit that is set aside for garbage in V8's old generation. */
 const GARBAGE_PART = 1 / 16
-/** Uncollected buffers that are tolerated even when no memory is free, as a fraction of `garbageBytes`. */
-const DEAD_PART = 1 / 2
+/** Part of `NODE_BYTES` that is not anonymous memory: the program's pages that are in use, and the kernel's buffers. */
+const SYSTEM_BYTES = 32 * MIB
 /** Fraction of V8's heap limit that key indexes may use. The program and garbage need the rest. */
 const INDEX_HEAP_PART = 2 / 3
 
@@ -137,15 +137,8 @@ export class MemoryBudget {
   #clientSnapshotBytes = (): number => 0
   #deletionBalances = 0
   #shortBalances = 0
-  /** Size of dead buffers at which a garbage collection is forced: a fixed amount, plus all free memory. */
-  readonly #deadBytesMax = (): number => this.garbageBytes * DEAD_PART + Math.max(0, this.freeBytes)
-  /**
-   * Resident size at which a collection is forced. Garbage may fill only half of the free memory, which may be needed
-   * at any moment.
-   */
-  readonly #residentBytesMax = (): number => this.limitBytes - Math.max(0, this.freeBytes) / 2
   /** Collects dead buffers if they take too much memory. The ledger calls it before it lends beyond a floor. */
-  readonly boundGarbage = (): void => this.process.boundDeadBuffers?.(this.#deadBytesMax, this.#residentBytesMax)
+  readonly boundGarbage = (): void => this.process.boundGarbage?.()
 
   constructor(config: BudgetConfig, process: ProcessMemory) {
     this.#config = config
@@ -189,6 +182,14 @@ export class MemoryBudget {
   /** Growth of V8's heap between two full collections, at most. */
   get garbageBytes(): number {
     return this.#plan.garbageBytes
+  }
+
+  /**
+   * Anonymous memory at which a collection is forced. Garbage may fill only half of the free memory, which may be needed
+   * at any moment.
+   */
+  get ownBytesMax(): number {
+    return this.limitBytes - SYSTEM_BYTES - Math.max(0, this.freeBytes) / 2
   }
 
   /** Rereads the process's memory limit. If that has changed, recomputes the budget and returns true. */

@@ -11,7 +11,7 @@ t.test('the gRPC server can bound the garbage of the process', async (t) => {
   const process = { availableBytes: GIB, source: 'machine', heapLimitBytes: GIB, share: 1 } as const
   const memory = new MemoryBudget(
     { memoryLimitBytes: GIB, maxRequestBytes: 2 ** 20, audit: undefined },
-    { ...process, residentBytes: () => 0, boundDeadBuffers: () => bounds++ },
+    { ...process, residentBytes: () => 0, boundGarbage: () => bounds++ },
   )
   const wired = clientMemory({ memory, metrics: new MetricsRegistry(new Map()) } as ServerEnvironment)
   bounds = 0

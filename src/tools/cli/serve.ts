@@ -4,12 +4,11 @@ import { shownArguments } from '../../base/index.js'
 import { schedulerOf } from '../../env/index.js'
 import type { DeferredLogLine, LoggingConfig, RunOutcome } from '../../server/config/index.js'
 import {
+  type Collector,
   EARLY_LOGGING,
   LogOutputFailed,
   LoopBusyPoll,
   type ProcessLogger,
-  boundFullCollections,
-  boundYoungGeneration,
   cpuLimit,
   goArch,
   goOs,
@@ -31,6 +30,7 @@ import {
   processMemory,
   processorCounts,
   setUpProcess,
+  steerCollector,
   systemClock,
   systemRandom,
   systemResolver,
@@ -77,8 +77,7 @@ async function run({ config, lines }: RunOutcome, onStop: OnStop, restartCode: n
   // Free the memory that is left over from a first start, which compiles every function for the code cache.
   trimHeap()
   let budget = new MemoryBudget(config, processMemory())
-  boundYoungGeneration(() => budget.garbageBytes / 2)
-  boundFullCollections(() => budget.garbageBytes)
+  const collector = steerCollector(() => budget)
   const logger = mustOpenLogger(config.logging)
   logRuntimeWarnings(logger)
   write(logger, lines)
@@ -99,7 +98,7 @@ async function run({ config, lines }: RunOutcome, onStop: OnStop, restartCode: n
       )
       // As in etcd, a removed member exits successfully.
       const onRemoved = (): void => void runner.close().finally(() => waitForLeaveCommand().then(() => process.exit(0)))
-      const host = hostOf(config)
+      const host = hostOf(config, collector)
       budget = host.memory
       return { ...host, logger, metrics, onFatal, onRemoved }
     },
@@ -111,6 +110,7 @@ async function run({ config, lines }: RunOutcome, onStop: OnStop, restartCode: n
 
 function hostOf(
   config: RunOutcome['config'],
+  collector: Collector,
 ): Omit<ServerEnvironment, 'logger' | 'metrics' | 'onFatal' | 'onRemoved' | 'onReopen'> {
   const files = nodeFileSystem()
   return {
@@ -124,7 +124,7 @@ function hostOf(
     resolver: systemResolver,
     commandLine: shownArguments(process.argv),
     machine: { nodeVersion: process.version, os: goOs(), arch: goArch(), processors: processorCounts() },
-    memory: new MemoryBudget(config, processMemory()),
+    memory: new MemoryBudget(config, processMemory(1, collector)),
     archives: async () => (await import('./backup/newest.js')).archivesForBootstrap,
     loadProfiler: () => loadProfiler(systemClock, sourceFinder()),
     openFilesMax: openFileLimit() ?? OPEN_FILES_DEFAULT,

@@ -14,7 +14,7 @@ t.test("a client's snapshot bounds the garbage of the process for each large val
   const put = make(pb.PutRequest, { key: bytes('k'), value: Buffer.alloc(1_000_000) })
   for (let i = 0; i < 10; i++) await cluster.drive(proposeAsMember(member, make(pb.InternalRaftRequest, { put })))
   let bounds = 0
-  Object.assign(memory.process, { boundDeadBuffers: () => bounds++ })
+  Object.assign(memory.process, { boundGarbage: () => bounds++ })
   const read = async (): Promise<number> => {
     let sizeBytes = 0
     for await (const { blob } of member.snapshot(new AbortController().signal)) sizeBytes += blob.length
@@ -22,4 +22,16 @@ t.test("a client's snapshot bounds the garbage of the process for each large val
   }
   t.ok((await cluster.drive(read())) > 10_000_000)
   t.ok(bounds >= 10, `${bounds} times`)
+})
+
+t.test('a follower bounds the garbage of the process for the writes that it applies', async (t) => {
+  const cluster = new SimCluster()
+  await cluster.boot('a', 'b', 'c')
+  const { member } = cluster.leader!
+  const follower = [...cluster.nodes.values()].find((node) => node !== cluster.leader)!
+  let bounds = 0
+  Object.assign(follower.memory.process, { boundGarbage: () => bounds++ })
+  const put = make(pb.PutRequest, { key: bytes('k'), value: bytes('v') })
+  for (let i = 0; i < 50; i++) await cluster.drive(proposeAsMember(member, make(pb.InternalRaftRequest, { put })))
+  t.ok(bounds >= 45, `${bounds} times`)
 })

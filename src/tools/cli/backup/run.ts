@@ -8,7 +8,7 @@ import { splitHostPort } from '../../../server/config/index.js'
 import { watchKeyFile } from '../../../storage/encryption/index.js'
 import {
   EARLY_LOGGING,
-  boundYoungGeneration,
+  steerCollector,
   logRuntimeWarnings,
   nodeFileSystem,
   onStopSignal,
@@ -53,8 +53,7 @@ export const run: Subcommand = {
     if (urls.length === 0) throw badArguments('--endpoints is empty')
     const keepMs = flags.durationMs('keep')
     if (keepMs < 0) throw badArguments('--keep must not be negative; 0 keeps everything')
-    // V8 would double the young generation again and again, and more dead buffers would wait for each collection.
-    boundYoungGeneration()
+    steerCollector()
     const logger = openLogger({ ...EARLY_LOGGING, stackTraces: false })
     logRuntimeWarnings(logger)
     const connection = await connectionFromFlags(flags)

@@ -6,7 +6,7 @@ import {
   type SealedStore,
   verifyArchive,
 } from '../../../backup/archive/index.js'
-import { processMemory } from '../../../host/index.js'
+import { steerCollector } from '../../../host/index.js'
 import { ENCRYPTION_KEYS_FLAG } from '../common/encryption-keys.js'
 import { findingJson, findingLine } from '../common/findings.js'
 import { boolFlag } from '../common/flags.js'
@@ -15,9 +15,6 @@ import { ProgressLine } from '../common/progress.js'
 import { ReadProgress } from '../common/read-progress.js'
 import { CommandFailed, type Subcommand, refuseArguments } from '../common/run.js'
 import { FROM_FLAG, openArchiveToRead } from './place.js'
-
-/** Limit on uncollected buffers. Each replay builds a table of keys, and V8 by itself would free the old ones late. */
-const DEAD_BYTES_MAX = 16 * 1024 * 1024
 
 export const verify: Subcommand = {
   usage: '--from {archive} [flags]',
@@ -77,17 +74,15 @@ async function* findingsOf(
 }
 
 const replaySources = (store: SealedStore, progress: ProgressLine): ReplayOptions['sourceFor'] => {
-  const memory = processMemory()
+  // Each replay builds a table of keys, and V8 by itself would free the old ones late.
+  const { boundGarbage } = steerCollector()
   return (fulls, logs) => {
     // For the progress display, count each log twice, since a restore reads it twice.
     const files = [...fulls, ...logs.map(({ name, sizeBytes }) => ({ name, sizeBytes: 2 * sizeBytes }))]
     const what = `replaying from ${fulls[0]!.name}`
     const onProgress = (share: number): void => {
       progress.show(what, share)
-      memory.boundDeadBuffers?.(
-        () => DEAD_BYTES_MAX,
-        () => Infinity,
-      )
+      boundGarbage()
     }
     return new ReadProgress(files, onProgress).trackArchive(store)
   }

@@ -7,7 +7,7 @@ import { quote } from '../../../server/config/index.js'
 import { type Logger, createEdge } from '../../../env/index.js'
 import {
   EARLY_LOGGING,
-  boundYoungGeneration,
+  steerCollector,
   disablePretenuring,
   logRuntimeWarnings,
   loopDelay,
@@ -64,7 +64,7 @@ async function run(flags: FlagValues): Promise<void> {
   if (problem !== undefined) throw new CommandFailed(problem)
   setUpProcess()
   disablePretenuring()
-  boundYoungGeneration()
+  steerCollector()
   const logger = openLogger({ ...EARLY_LOGGING, level: flags.isOn('debug') ? 'debug' : 'info' })
   logRuntimeWarnings(logger)
   const address = hostAndPort(flags.text('listen-addr'))!
