@@ -4,7 +4,7 @@
 //
 // Each run starts a process and measures the time until the first put after `startEtcd()` succeeds, once without a
 // compile cache and once with it. It then measures a second start in the same process, a cluster of three, and a second
-// each of puts and gets.
+// each of puts and gets. Last, a client overwrites keys with `ttl` over gRPC; that figure includes the server's time.
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { Workbench } from '../dist-test/test/support/workbench.js'
@@ -38,7 +38,23 @@ const perSecond = async (call) => {
   }))
   return (calls * 1000) / (performance.now() - from)
 }
-import('./bundle/index.js').then(async ({ startEtcd, startCluster }) => {
+/** CPU microseconds per overwrite. The close waits for the revocations in the background. */
+const overwriteUs = async (connect, etcd, keys, hasRival) => {
+  const client = await connect({ endpoints: etcd.endpoint })
+  const callers = Math.min(keys, 100)
+  const write = (count) => Promise.all(Array.from({ length: callers }, async (_, first) => {
+    for (let i = first; i < count; i += callers) {
+      await client.put('ttl ' + (i % keys), 'x', { ttl: 3600 })
+      if (hasRival && i % 100 === 0) await etcd.client.put('rival', 'x')
+    }
+  }))
+  await write(${sized(2000, 100)})
+  const from = used().cpu
+  await write(${sized(2000, 100)})
+  await client.close()
+  return ((used().cpu - from) * 1000) / ${sized(2000, 100)}
+}
+import('./bundle/index.js').then(async ({ connect, startEtcd, startCluster }) => {
   const results = {}
   const etcd = await firstPut(startEtcd)
   Object.assign(results, used())
@@ -53,14 +69,19 @@ import('./bundle/index.js').then(async ({ startEtcd, startCluster }) => {
   await Promise.all(members.map((member) => member.close()))
   results.puts = await perSecond((key) => etcd.client.put(key, 'x'.repeat(256)))
   results.gets = await perSecond((key) => etcd.client.get(key))
+  if (process.argv.includes('overwrites')) {
+    results.overwrites = []
+    for (const hasRival of [false, true])
+      for (const keys of [1, ${sized(2000, 100)}]) results.overwrites.push(await overwriteUs(connect, etcd, keys, hasRival))
+  }
   await etcd.close()
   console.log(JSON.stringify(results))
 })`
 
 const workbench = new Workbench()
 
-const run = (script, cache) => {
-  const { stdout, stderr, status } = spawnSync(process.execPath, ['-e', script], {
+const run = (script, cache, ...parts) => {
+  const { stdout, stderr, status } = spawnSync(process.execPath, ['-e', script, ...parts], {
     cwd: options.package,
     env: { ...process.env, XDG_CACHE_HOME: cache },
     encoding: 'utf8',
@@ -72,7 +93,8 @@ const run = (script, cache) => {
 const cache = workbench.directory()
 run(PROGRAM, cache)
 const measure = () => {
-  const [nothing, first, later] = [run(NOTHING, cache), run(PROGRAM, workbench.directory()), run(PROGRAM, cache)]
+  const [nothing, first] = [run(NOTHING, cache), run(PROGRAM, workbench.directory())]
+  const later = run(PROGRAM, cache, 'overwrites')
   return {
     'a process that does nothing, ms / CPU ms': [nothing.wall, nothing.cpu],
     'start of the process to the first put, nothing kept': [first.wall, first.cpu],
@@ -81,6 +103,8 @@ const measure = () => {
     '`startCluster(3)` to the first put, ms': later.cluster,
     'resident memory with one idle member, MiB': later.idleMib,
     'puts of 256 bytes / gets per second, 100 callers': [later.puts, later.gets],
+    'overwrite with `ttl`, CPU µs: 1 key / 2,000 keys and 100 callers': later.overwrites.slice(0, 2),
+    '... if another client writes once per 100 overwrites': later.overwrites.slice(2),
   }
 }
 await compare({ ...options, contenders: ['quorate'], setups: [{ title: 'Embedded' }], measure })

@@ -1,6 +1,7 @@
 // Locks, `lead`, maps and the leases of `put` in scripted scenes: what they report, and what they leave on the server.
 import t, { type Test } from 'tap'
 import { EtcdError, type Leadership, type ReportEvent } from '#src/index.js'
+import { seededRandom, seedsToRun } from '#support/base.js'
 import { containing, matches, rejects } from '#support/match.js'
 import { type Program, type Stage, onStage } from './client/stage.js'
 
@@ -319,6 +320,44 @@ scene('puts with a TTL leave one lease for each key', async (t, { timeline, admi
   await client.put('a/key', '')
   await client.close()
   t.equal(await leases(), 2, 'a close waits for the revocation')
+})
+
+scene('an overwrite takes three calls, and four after a write of another client', async (t, stage) => {
+  const { timeline, admin } = stage
+  const own = stage.program()
+  const callsOf = async (keys: readonly string[]): Promise<Record<string, number>> => {
+    const calls: Record<string, number> = {}
+    own.before = (method) => void (calls[method] = (calls[method] ?? 0) + 1)
+    for (const key of keys) await own.client.put(key, '', { ttl: 3600 })
+    await timeline.sleep(200)
+    return calls
+  }
+  t.strictSame(await callsOf(['a', 'b']), { LeaseGrant: 2, Put: 2 })
+  t.strictSame(await callsOf([...'ab'.repeat(10)]), { LeaseGrant: 20, Put: 20, LeaseRevoke: 20 })
+  await admin.put('other', '')
+  t.strictSame(await callsOf([...'ab'.repeat(10)]), { LeaseGrant: 20, Put: 20, LeaseTimeToLive: 2, LeaseRevoke: 20 })
+  t.strictSame([(await admin.leases()).length, await admin.count('')], [2, 3])
+})
+
+scene('among concurrent overwrites, exactly the leases with keys stay', async (t, { timeline, admin, program }) => {
+  const { client } = program()
+  for (const seed of seedsToRun(3)) {
+    const random = seededRandom(seed)
+    let riders = 0
+    const overwrite = async (key: string): Promise<void> => {
+      for (let i = 0; i < 25; i++) {
+        await client.put(key, '', { ttl: 3600 })
+        if (!random.chance(15)) continue
+        const { lease } = (await admin.get(key))!
+        await random.pick([admin, admin, client]).put(`${seed}/rider/${riders++}`, '', { lease })
+      }
+    }
+    await Promise.all(Array.from({ length: 1 + random.below(3) }, (_, i) => overwrite(`${seed}/key/${i}`)))
+    await timeline.sleep(200)
+    t.equal(await admin.count(`${seed}/rider/`), riders, `no key has vanished, seed ${seed}`)
+    const used = new Set((await admin.getAll('')).map(({ lease }) => lease))
+    t.strictSame(new Set(await admin.leases()), used, 'no lease has leaked')
+  }
 })
 
 scene('a revocation is given up after 2 s, since it keeps the program alive', async (t, { timeline, program }) => {

@@ -175,7 +175,10 @@ export class ServerChannel implements Channel {
       // `track`, not `run`: lock keys must still be deleted while the client closes.
       unary: (...call) => this.life.track(() => this.#unary(...call)),
     })
-    this.putLeases = new PutLeases({ unary: (...call) => this.#unary(...call) }, (work) => this.life.track(work))
+    this.putLeases = new PutLeases(
+      { unary: (...call) => this.#unary(...call), pause: (ms) => this.pause(ms) },
+      (work) => this.life.track(work),
+    )
     this.report = reportTo(options.onEvent, () => this.servers.inUse.endpoint)
     this.#onCall = options.onCall ?? PLAIN
     const servers = (this.servers = new Servers(options))

@@ -7,7 +7,13 @@
 // The listing and the revocation are two calls, and the revocation would delete a key that is attached between them. So
 // a lease that this client names in another write is never revoked.
 //
+// Attaching a key takes a revision. So the listing is left out if every revision since the lease got its key is one of
+// this client's puts with `ttl`, each of which has a new lease.
+//
 // Rejected: one lease for many puts. Revoking the lease of one key would then delete the others.
+//
+// Rejected: renewing a key's lease for its next value. A renewal cannot be part of the put, so a failed put would
+// prolong the old value. And a program that revokes the old value's lease would delete the new one.
 
 import { type LeaseId, TextMap } from '../../base/index.js'
 import { etcdserverpb } from '../../proto/index.js'
@@ -29,6 +35,16 @@ interface Attachment {
   readonly revision: number
 }
 
+/** The revisions from `first` to `last`, both included. */
+interface Revisions {
+  first: number
+  last: number
+}
+
+interface Calls extends UnaryCalls {
+  pause(ms: number): Promise<void>
+}
+
 interface WriteResponse {
   readonly header?: etcdserverpb.ResponseHeader | undefined
   readonly succeeded?: boolean
@@ -38,16 +54,19 @@ const nameOf = (...parts: Uint8Array[]): string => Buffer.concat(parts).toString
 
 /** The leases of a client and all its namespaces. Keys include the namespace's prefix. */
 export class PutLeases {
-  readonly #channel: UnaryCalls
+  readonly #channel: Calls
   readonly #track: (work: () => Promise<void>) => Promise<void>
   readonly #byKey = new TextMap<string, Attachment>()
   /** Remembered and discarded leases that may still be revoked. */
   readonly #revocable = new Set<LeaseId>()
+  /** The latest unbroken run of revisions that `add` has seen. */
+  readonly #own: Revisions = { first: 0, last: 0 }
+  #grace: Promise<unknown> | undefined
   #bytes = 0
   #revoking = 0
 
   /** `track` makes a closing client wait for the work, during which `channel` must still take calls. */
-  constructor(channel: UnaryCalls, track: (work: () => Promise<void>) => Promise<void>) {
+  constructor(channel: Calls, track: (work: () => Promise<void>) => Promise<void>) {
     this.#channel = channel
     this.#track = track
   }
@@ -58,6 +77,8 @@ export class PutLeases {
 
   /** Records that a put has attached a key to its own lease. */
   add(prefix: Uint8Array, key: Uint8Array, attachment: Attachment): void {
+    if (attachment.revision !== this.#own.last + 1) this.#own.first = attachment.revision
+    this.#own.last = attachment.revision
     const name = nameOf(prefix, key)
     this.#overwrite(name, attachment)
     if (this.#byKey.has(name)) return this.discard(attachment.id)
@@ -83,8 +104,8 @@ export class PutLeases {
     }
   }
 
-  /** Revokes a lease in the background, unless it has keys. */
-  discard(id: LeaseId): void {
+  /** Revokes a lease in the background, unless it has keys. `held` is the time from its put to the overwrite. */
+  discard(id: LeaseId, held?: Revisions): void {
     if (this.#revoking >= REVOKING_MAX) return
     this.#revoking++
     this.#revocable.add(id)
@@ -92,13 +113,13 @@ export class PutLeases {
       this.#revoking--
       this.#revocable.delete(id)
     }
-    this.#track(() => this.#revokeIfEmpty(id)).then(done, done)
+    this.#track(() => this.#revokeIfEmpty(id, held)).then(done, done)
   }
 
   #overwrite(name: string, { id, revision }: Attachment): void {
     const old = this.#byKey.get(name)
     if (old === undefined || old.id === id || old.revision > revision) return
-    if (this.#forget(name)) this.discard(old.id)
+    if (this.#forget(name)) this.discard(old.id, { first: old.revision, last: revision })
   }
 
   /** Returns false if the key's lease was spared. */
@@ -109,11 +130,16 @@ export class PutLeases {
     return this.#revocable.delete(id)
   }
 
-  async #revokeIfEmpty(id: LeaseId): Promise<void> {
+  async #revokeIfEmpty(id: LeaseId, held: Revisions | undefined): Promise<void> {
+    // Lets the put return first, so that its caller can still pass the old lease to another write.
+    await (this.#grace ??= this.#channel.pause(1).then(() => (this.#grace = undefined)))
     const { leaseTimeToLive, leaseRevoke } = LeaseService.methods
-    const question = Object.assign(new etcdserverpb.LeaseTimeToLiveRequest(), { id, keys: true })
-    const { ttl, keys } = await this.#channel.unary(LeaseService, leaseTimeToLive, question, CALL)
-    if (ttl < 0 || keys.length > 0 || !this.#revocable.has(id)) return
+    if (held === undefined || held.first < this.#own.first || held.last > this.#own.last) {
+      const question = Object.assign(new etcdserverpb.LeaseTimeToLiveRequest(), { id, keys: true })
+      const { ttl, keys } = await this.#channel.unary(LeaseService, leaseTimeToLive, question, CALL)
+      if (ttl < 0 || keys.length > 0) return
+    }
+    if (!this.#revocable.has(id)) return
     const request = Object.assign(new etcdserverpb.LeaseRevokeRequest(), { id })
     await this.#channel.unary(LeaseService, leaseRevoke, request, CALL)
   }
