@@ -91,8 +91,60 @@ t.test('an option that would change the data is refused before any request', asy
     () => client.revokeLease(1n, { if: { key: 'a', exists: true } } as never),
   ]
   for (const call of calls)
-    await t.rejects(timed(Promise.resolve().then((): unknown => call())), /would change the result/)
+    await t.rejects(
+      timed(Promise.resolve().then((): unknown => call())),
+      /no option (limit|ttl|from|revision|only|desc|if)/,
+    )
   t.strictSame(members[0].calls, [])
+})
+
+t.test('a write refuses every option that it lacks, whatever its value', async (t) => {
+  const { members, client, timed } = fakeCluster(1)
+  const writes: Record<string, (options: never) => unknown> = {
+    put: (options) => client.put('a', '', options),
+    putJson: (options) => client.putJson('a', 1, options),
+    delete: (options) => client.delete('a', options),
+    deletePrefix: (options) => client.deletePrefix('a', options),
+    deleteAll: (options) => client.deleteAll('a', options),
+    builder: (options) => client.txn(options).then({ delete: 'a' }),
+    txn: (options: object) => client.txn({ then: [{ delete: 'a' }], ...options }),
+    atomically: (options) => client.atomically((store) => store.delete('a'), options),
+    'store.put': (options) => client.atomically((store) => store.put('a', '', options)),
+    'store.delete': (options) => client.atomically((store) => store.delete(...(['a', options] as unknown as ['a']))),
+    '{ put }': (options: object) => client.txn({ then: [{ put: 'a', value: '', ...options }] }),
+    '{ delete }': (options: object) => client.txn({ else: [{ delete: 'a', ...options }] }),
+    '{ deletePrefix }': (options: object) => client.txn({ then: [{ deletePrefix: 'a', ...options }] }),
+    '{ deleteAll }': (options: object) => client.txn({ then: [{ deleteAll: 'a', ...options }] }),
+  }
+  // Names of no call, an option of another call, and fields of a condition. `tryLock` may return undefined.
+  const strays = Object.entries({ lock: undefined, fence: 7, keepAlive: true, exists: false, modRevision: 0 })
+  for (const [call, write] of Object.entries(writes)) {
+    for (const [name, value] of strays) {
+      const outcome = Promise.resolve().then(() => write({ [name]: value } as never))
+      t.equal((await timed(outcome.then(String, String))).result, `TypeError: there is no option ${name}`, call)
+    }
+  }
+  t.strictSame(members[0].calls, [])
+})
+
+t.test('a transaction takes one `then` and one `else`', async (t) => {
+  const { members, client, timed } = fakeCluster(1)
+  const begun = client.txn().if({ key: 'a', exists: true })
+  const [a, b] = [{ delete: 'a' }, { delete: 'b' }]
+  const whole = begun.then(a).else(b)
+  for (const txn of [whole, begun.then(), begun.then(a).if({ key: 'b', exists: true })])
+    t.throws(() => (txn as typeof begun).then(b), /^a transaction has one then\(\); give it all operations/)
+  t.throws(() => whole.else(a), TypeError)
+  t.strictSame(members[0].calls, [])
+  const sent: number[][] = []
+  const unary = async (...given: unknown[]) => {
+    const { success, failure } = given.find((each) => each instanceof etcdserverpb.TxnRequest)!
+    sent.push([success.length, failure.length])
+    return { succeeded: true, header: { clusterId: 1n, revision: 1 }, responses: [] }
+  }
+  Object.assign(members[0], { unary })
+  await timed(Promise.all([whole, begun.then(a, b), begun.else(a).then(b)]))
+  t.strictSame(sent.join(' '), '1,1 2,0 1,1', 'a part can still be completed in several ways')
 })
 
 t.test('a lock that was not acquired is no condition', async (t) => {

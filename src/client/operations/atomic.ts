@@ -188,8 +188,9 @@ class AtomicRun implements Atomic {
     this.put(key, stringifyJsonValue(value), options)
   }
 
-  delete(key: Data): void {
+  delete(key: Data, options?: object): void {
     this.#checkUse()
+    checkedOptions(options, OPTIONS_BY_CALL.plainWrite)
     const bytes = bytesOf(key)
     this.#writes.set(nameOf(bytes), { delete: bytes })
   }

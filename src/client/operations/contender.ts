@@ -127,7 +127,8 @@ export const campaign = async (
   const claim = { kind: 'election', name: queueName(name), value: bytesOf(value), waits: true, ...leading } as const
   const contender = (await channel.within(options, (over) => contend(client, channel, claim, options, over)))!
   const { key, revision, lease } = contender
-  const proclaim = async (next: Data): Promise<void> => {
+  const proclaim = async (next: Data, options?: object): Promise<void> => {
+    checkedOptions(options, OPTIONS_BY_CALL.plainWrite)
     const { ok } = await client.txn().if({ key, createRevision: revision }).then({ put: key, value: next, lease })
     if (!ok) throw new EtcdError('FAILED_PRECONDITION', NOT_LEADER)
   }

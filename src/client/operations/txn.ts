@@ -13,8 +13,8 @@ type OnFulfilled = (result: Result) => unknown
 
 interface Parts {
   readonly conditions: readonly Guard[]
-  readonly then: readonly Operation[]
-  readonly else: readonly Operation[]
+  readonly then?: readonly Operation[] | undefined
+  readonly else?: readonly Operation[] | undefined
 }
 
 const READS = ['get', 'getPrefix', 'getAll']
@@ -39,13 +39,20 @@ class TxnBuilder {
   then(...given: readonly unknown[]): unknown {
     const [resolve, reject] = given as [OnFulfilled | undefined, ((error: unknown) => unknown) | undefined]
     const isAwaited = typeof resolve === 'function' || typeof reject === 'function'
-    if (!isAwaited) return this.#with({ then: given as readonly Operation[] })
+    if (!isAwaited) return this.#withBranch('then', given as readonly Operation[])
     this.#sent ??= this.send()
     return this.#sent.then(resolve, reject)
   }
 
   else(...operations: readonly Operation[]): TxnBuilder {
-    return this.#with({ else: operations })
+    return this.#withBranch('else', operations)
+  }
+
+  /** Refuses a second list: it may be meant to add to the first, to replace it, or to run after it. */
+  #withBranch(name: 'then' | 'else', operations: readonly Operation[]): TxnBuilder {
+    if (this.#parts[name] !== undefined)
+      throw new TypeError(`a transaction has one ${name}(); give it all operations, as in ${name}(first, second)`)
+    return this.#with({ [name]: operations })
   }
 
   #with(parts: Partial<Parts>): TxnBuilder {
@@ -53,7 +60,7 @@ class TxnBuilder {
   }
 
   async send(): Promise<Result> {
-    const { conditions, then, else: otherwise } = this.#parts
+    const { conditions, then = [], else: otherwise = [] } = this.#parts
     const { KVService, TxnRequest } = etcdserverpb
     const request = new TxnRequest()
     request.compare = conditions.flatMap(guardToCompares)
@@ -82,7 +89,7 @@ export const createTxn = (
     throw new TypeError(`a transaction is { if, then, else }, not ${describe(given)}`)
   const isWhole = 'if' in given || 'then' in given || 'else' in given
   const parts = checkedOptions(given as TxnParts<[], []>, isWhole ? OPTIONS_BY_CALL.txn : OPTIONS_BY_CALL.txnBuilder)
-  const { if: conditions = [], then = [], else: otherwise = [], ...options } = parts
+  const { if: conditions = [], then, else: otherwise, ...options } = parts
   const builder = new TxnBuilder(channel, options, { conditions, then, else: otherwise })
   return isWhole ? builder.send() : (builder as unknown as Txn)
 }

@@ -1,10 +1,10 @@
 // Checks options of calls. TypeScript finds most mistakes; an unknown name or NaN would silently mean something else.
 //
-// A call ignores the options of other calls, since programs share one object between calls and TypeScript allows that.
-// But it throws if ignoring an option would change which data is read, written or deleted, even if the option is
-// misspelled or named as in another library. Any other unknown option is ignored, with one warning.
+// Every call refuses a name that no call has. A write also refuses the options of other calls: any of them may be meant
+// as a condition or an expiry. Other calls ignore those, since programs share one object between calls and TypeScript
+// allows that, unless ignoring one would change the result.
 
-import { nearestName, unknownOption } from '../../base/index.js'
+import { unknownOption } from '../../base/index.js'
 import type {
   CallOptions,
   CloseOptions,
@@ -112,6 +112,7 @@ export const OPTIONS_BY_CALL = {
   delete: { ...WRITE, ...DELETE_PARTS } satisfies Kinds<DeleteOptions>,
   deletePrefix: { ...WRITE, ...DELETE_PREFIX_PARTS } satisfies Kinds<DeletePrefixOptions>,
   atomicPut: LEASE_PARTS,
+  plainWrite: {},
   // An invalid `only` is not rejected here: iterating over the watch throws the error.
   watch: { signal: SIGNAL, from: REVISION, previous: FLAG, only: ANYTHING } satisfies Kinds<WatchOptions>,
   lease: { ...CALL, keepAlive: FLAG } satisfies Kinds<LeaseOptions>,
@@ -156,10 +157,15 @@ const CONDITION: Kinds<Condition> = {
 
 const COMPARED = { version: INTEGER, createRevision: INTEGER, modRevision: INTEGER, lease: LEASE }
 
-const NOT_FOR_WRITES = ['if', 'then', 'else', 'revision']
-const NOT_FOR_PUTS = [...NOT_FOR_WRITES, 'ttl']
-const NOT_FOR_RANGE_DELETES = [...NOT_FOR_WRITES, 'limit', 'from']
-/** Options that a call or operation must reject rather than ignore. The key is its table of valid options. */
+/** The tables of writes. */
+const WRITES = new Set<object | undefined>([
+  ...(['put', 'delete', 'deletePrefix', 'deleteAll'] as const).flatMap((name) => [
+    OPTIONS_BY_CALL[name],
+    PARTS_OF[name],
+  ]),
+  ...(['txn', 'txnBuilder', 'atomically', 'atomicPut', 'plainWrite'] as const).map((name) => OPTIONS_BY_CALL[name]),
+])
+/** Options that the other calls and operations must reject rather than ignore. The key is the table of valid options. */
 const REFUSED = new Map<object | undefined, readonly string[]>([
   [OPTIONS_BY_CALL.call, ['if']],
   [OPTIONS_BY_CALL.addMember, ['if']],
@@ -172,45 +178,21 @@ const REFUSED = new Map<object | undefined, readonly string[]>([
   [OPTIONS_BY_CALL.scan, ['from', 'limit', 'sortBy', 'descending']],
   [OPTIONS_BY_CALL.watch, ['revision']],
   [OPTIONS_BY_CALL.follow, ['revision', 'from', 'limit', 'only']],
-  [OPTIONS_BY_CALL.put, NOT_FOR_PUTS],
-  [OPTIONS_BY_CALL.atomicPut, [...NOT_FOR_PUTS, 'keepValue']],
-  [OPTIONS_BY_CALL.atomically, [...NOT_FOR_PUTS, 'lease']],
-  [OPTIONS_BY_CALL.txn, ['revision', 'lease', 'ttl']],
-  // `ttl` is tolerated, because existing programs pass their lock options to `txn()`.
-  [OPTIONS_BY_CALL.txnBuilder, ['revision', 'lease']],
   [OPTIONS_BY_CALL.lock, ['if']],
   [OPTIONS_BY_CALL.lead, ['if', 'lease']],
-  [OPTIONS_BY_CALL.delete, NOT_FOR_WRITES],
-  [OPTIONS_BY_CALL.deletePrefix, NOT_FOR_RANGE_DELETES],
-  [OPTIONS_BY_CALL.deleteAll, NOT_FOR_RANGE_DELETES],
   [PARTS_OF['get'], ['from']],
   [PARTS_OF['getPrefix'], ['from']],
   [PARTS_OF['getAll'], ['from']],
-  [PARTS_OF['put'], NOT_FOR_PUTS],
-  [PARTS_OF['delete'], NOT_FOR_WRITES],
-  [PARTS_OF['deletePrefix'], NOT_FOR_RANGE_DELETES],
-  [PARTS_OF['deleteAll'], NOT_FOR_RANGE_DELETES],
 ])
 
-/**
- * Options that some call accepts, which the others ignore silently. `value` is left out: outside `lead` it is a
- * mistake, and deserves a warning.
- */
+/** Options that some call accepts. `value` is left out: outside `lead` it is a mistake. */
 const OF_ANY_CALL: ReadonlySet<string> = new Set(
   Object.values(OPTIONS_BY_CALL).flatMap((kinds) => Object.keys(kinds).filter((name) => name !== 'value')),
 )
-/** Fields of pairs and events. They are ignored, so that a pair can be a condition, or be spread into an operation. */
+/** Fields of pairs and events. They are ignored, so that a pair can be a condition, or be spread into a read. */
 const OF_PAIRS: ReadonlySet<string> = new Set([...Object.keys(CONDITION), 'keyBytes', 'valueBytes', 'type', 'previous'])
 const OF_ANY_OPERATION: ReadonlySet<string> = new Set([...OF_ANY_CALL, ...OF_PAIRS])
 const NONE: ReadonlySet<string> = new Set()
-/** Names by which etcd's API and other clients select keys, set conditions or let keys expire. */
-const OF_OTHER_CLIENTS =
-  /^(?:(?:is_?|with_?)?prefix|recursive|(?:range_?)?end|to|from_?key|rev|(?:start|min|max)_?\w*rev\w*|prev_?(?:exist|value|index)|ignore_?(?:lease|value)|lease_?id|expir\w*|sort\w*|order|filters?|no_?(?:put|delete)|when|unless|[nx]x|[ep]x(?:at)?|keep_?ttl|condition)$/i
-/** Options that do not change which data is read, written or deleted. */
-const HARMLESS: ReadonlySet<string> = new Set(['signal', 'timeoutMs', 'pageSize', 'serializable', 'previous'])
-const WARNED_MAX = 100
-/** Option names that have caused a warning. Shared by all clients, since warnings are emitted on the process. */
-const warned = new Set<string>()
 
 /**
  * Returns the options without those of other calls.
@@ -276,6 +258,7 @@ const checkFields = (
   kinds: Readonly<Record<string, ValueKind>>,
   ignored: ReadonlySet<string>,
 ): boolean => {
+  const isWrite = WRITES.has(kinds)
   let areAllUsed = true
   for (const [name, value] of Object.entries(given)) {
     if (Object.hasOwn(kinds, name)) {
@@ -283,25 +266,10 @@ const checkFields = (
       if (value !== undefined || kinds[name] === GUARDS) checkValue(name, value, kinds[name]!)
     } else if (REFUSED.get(kinds)?.includes(name) === true && !isNeutral(name, value)) {
       throw new TypeError(`this call has no option ${name}, and ignoring it would change the result`)
-    } else if (ignored.has(name)) areAllUsed = false
-    else {
-      onUnknown(name, value, kinds)
-      areAllUsed = false
-    }
+    } else if (isWrite ? Object.hasOwn(CALL, name) : ignored.has(name)) areAllUsed = false
+    else throw unknownOption(name, Object.keys(kinds))
   }
   return areAllUsed
-}
-
-/** @throws TypeError if the option may be meant to select data, a server or a user */
-const onUnknown = (name: string, value: unknown, kinds: Readonly<Record<string, ValueKind>>): void => {
-  const names = Object.keys(kinds)
-  const error = unknownOption(name, names)
-  const meant = nearestName(name, names)
-  const mayMatter = OF_OTHER_CLIENTS.test(name) || (meant !== undefined && !HARMLESS.has(meant))
-  if (kinds === CONDITION || kinds === CONNECT_OPTIONS || (mayMatter && value !== undefined)) throw error
-  if (warned.has(name) || warned.size >= WARNED_MAX) return
-  warned.add(name)
-  process.emitWarning(`the etcd client ignores an option: ${error.message}`)
 }
 
 /** Checks the value on the other side of a comparison. */

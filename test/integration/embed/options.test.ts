@@ -1,5 +1,5 @@
-// Every call refuses options that would select other data, and values that would silently mean something else, by the name of the
-// option. It ignores the options of other calls.
+// Every call refuses unknown options, and values that would silently mean something else, by the name of the option.
+// Only writes refuse the options of other calls too.
 import t from 'tap'
 import { type Condition, type Operation, connect, startEtcd } from '#src/index.js'
 import { matches, rejects } from '#support/match.js'
@@ -8,8 +8,6 @@ t.test('options', async (t) => {
   const etcd = await startEtcd()
   t.teardown(() => etcd.close())
   const { client } = etcd
-  const warnings: string[] = []
-  process.on('warning', ({ message }) => message.includes('etcd client') && warnings.push(message))
   const first = async (values: AsyncIterable<unknown>): Promise<void> => {
     for await (const _ of values) return
   }
@@ -82,7 +80,12 @@ t.test('options', async (t) => {
     t.equal(await problemOf(none), '', `${name} takes undefined for none`)
     const foreign = Object.entries({ timeoutMs: 60_000, pageSize: NaN, isLearner: 'x', keys: 1 })
     const shared = { ...Object.fromEntries(foreign), ...options }
-    t.equal(await problemOf(shared), '', `${name} ignores the options of other calls`)
+    const isWrite = /^(put|delete|atomically|txn)/.test(name)
+    t.equal(
+      await problemOf(shared),
+      isWrite ? 'there is no option pageSize' : '',
+      `${name} with options of other calls`,
+    )
     const takesRange = ['getAll', 'count', 'scan', 'deleteAll', 'watchAll'].includes(name)
     if (takesRange) t.match(await problemOf('key'), /a range is \{ from, to \}/, `${name} refuses a second key`)
     for (const index of takesRange ? [0] : [0, 'key']) {
@@ -90,7 +93,6 @@ t.test('options', async (t) => {
     }
     if (name === 'observe') continue
     t.match(await problemOf({ ...options, rangeEnd: 'b' }), /^there is no option rangeEnd/, `${name} refuses a range`)
-    t.equal(await problemOf({ ...options, comment: 'a' }), '', `${name} ignores a harmless option`)
     for (const option of Object.keys(options)) {
       if (option === 'only') continue
       for (const wrong of [NaN, 'x']) {
@@ -104,7 +106,10 @@ t.test('options', async (t) => {
   }
   await t.rejects(first(client.observe('e', { rangeEnd: 'b' } as never)), /^there is no option rangeEnd/)
   await t.rejects(client.put('a', '1', { leese: 1n } as never), /did you mean lease/)
-  t.strictSame(warnings, ['the etcd client ignores an option: there is no option comment'])
+  await client.lead('e', (leadership) =>
+    t.rejects(leadership.proclaim(...(['2', { fence: 1 }] as unknown as ['2'])), /^there is no option fence/),
+  )
+  await t.resolves(client.txn({ then: [{ put: 'a', value: '1', ...call }] }), 'an operation may have CallOptions')
 
   const txn = async (parts: { if?: object; then?: object }): Promise<unknown> => {
     const begun = parts.if === undefined ? client.txn() : client.txn().if(parts.if as Condition)
@@ -147,6 +152,7 @@ t.test('writes obey `if` and `ttl`', async (t) => {
   matches(t, reason, { code: 'CANCELLED' })
   const refused = { code: 'FAILED_PRECONDITION' }
   await rejects(t, client.put('a', '3', { if: lock }), refused)
+  for (const misplaced of [{ lock }, lock]) await t.rejects(client.put('a', '3', misplaced as never), TypeError)
   await rejects(t, client.deletePrefix('a', { if: [{ key: 'a', value: '1' }] }), refused)
   await rejects(
     t,
