@@ -6,7 +6,7 @@ const POISON = 0xdb
 /** Overwrites `bytes[start, end)`. Undefined outside tests, where a call does not even evaluate its arguments. */
 export let poison: ((bytes: Uint8Array, start?: number, end?: number) => void) | undefined
 
-/** Turns `poison` on. Only tests call this, so no bundle contains it. */
+/** Turns `poison` on. Only for tests: in their own process, and in the programs that they start. */
 export function startPoisoning(): void {
   poison = (bytes, start, end) => void Uint8Array.prototype.fill.call(bytes, POISON, start, end)
 }

@@ -1,6 +1,7 @@
 // The contract between a gRPC transport and the services: the existing methods and their handlers. A transport decodes
 // with `request`, encodes with `response`, and knows nothing else of a service.
 
+import type { LentBytes } from '../base/index.js'
 import type { Caller } from './caller.js'
 import type { MessageSource } from './message-source.js'
 import type { Status } from './status.js'
@@ -77,6 +78,11 @@ export interface StreamCall<Res> extends ServerCall {
    * its end.
    */
   send(message: Res): boolean
+  /**
+   * Sends the encoded message `bytes[start, end)`, if the transport can copy it to its connection at once. Otherwise
+   * returns false, and the caller uses `send`. So no transport ever queues lent bytes.
+   */
+  readonly trySendLent?: ((bytes: LentBytes, start: number, end: number) => boolean) | undefined
   /** Bytes accepted by `send` that wait for the client's flow-control window. */
   readonly bufferedBytes: number
   /**

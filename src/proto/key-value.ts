@@ -187,7 +187,22 @@ export const encodeKeyValue = (
   allocate = anyMemory,
 ): Uint8Array => {
   const target = allocate(keyValueBytes(key, createRevision, modRevision, version, value.length, lease))
-  let pos = putKey(target, 0, key)
+  putKeyValue(target, 0, key, createRevision, modRevision, version, value, lease)
+  return target
+}
+
+/** Writes the bytes of `encodeKeyValue` to `target` at `start`. */
+export const putKeyValue = (
+  target: Uint8Array,
+  start: number,
+  key: Key,
+  createRevision: number,
+  modRevision: number,
+  version: number,
+  value: Uint8Array,
+  lease: LeaseId,
+): void => {
+  let pos = putKey(target, start, key)
   pos = putCounter(target, pos, CREATE_REVISION, createRevision)
   pos = putCounter(target, pos, MOD_REVISION, modRevision)
   pos = putCounter(target, pos, VERSION, version)
@@ -201,7 +216,6 @@ export const encodeKeyValue = (
     target[pos++] = LEASE
     putWide(target, pos, lease)
   }
-  return target
 }
 
 /** Returns the size of what `encodeKeyValue` returns. */

@@ -27,7 +27,7 @@ export const DirectWatchCodec: WireCodec<WatchResponse> = {
 /** Returns the encoded size of events, with their tags and lengths. */
 export function eventFieldBytes(events: readonly Uint8Array[]): number {
   let sizeBytes = 0
-  for (let i = 0; i < events.length; i++) sizeBytes += 1 + varintSize(events[i]!.length) + events[i]!.length
+  for (let i = 0; i < events.length; i++) sizeBytes += eventHeadBytes(events[i]!) + events[i]!.length
   return sizeBytes
 }
 
@@ -40,7 +40,7 @@ export function watchPieces(message: WatchResponse): Uint8Array[] {
 /** Appends the field `events` to `pieces`, without copying the events. */
 export function eventPieces(events: readonly Uint8Array[], pieces: Uint8Array[] = []): Uint8Array[] {
   for (const event of events) {
-    const head = new Uint8Array(1 + varintSize(event.length))
+    const head = new Uint8Array(eventHeadBytes(event))
     putEventHead(head, 0, event)
     pieces.push(head, event)
   }
@@ -60,8 +60,11 @@ function encodeHead(message: WatchResponse): Uint8Array {
   return WatchResponseCodec.encode(head)
 }
 
+/** Returns the size of what `putEventHead` writes. */
+export const eventHeadBytes = (event: Uint8Array): number => 1 + varintSize(event.length)
+
 /** Writes the tag and the length of an event, and returns the position after them. */
-function putEventHead(bytes: Uint8Array, pos: number, event: Uint8Array): number {
+export function putEventHead(bytes: Uint8Array, pos: number, event: Uint8Array): number {
   bytes[pos] = EVENTS
   return putVarint(bytes, pos + 1, event.length)
 }

@@ -18,6 +18,7 @@
 // The hub gives up on a client that reads nothing in two cases: the client keeps sending requests, whose responses pile
 // up (`onOverflow`), or other streams need the memory of its unread responses (`onStalled`).
 
+import type { LentBytes } from '../../base/index.js'
 import {
   type Caller,
   type CancelCause,
@@ -123,6 +124,10 @@ class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, WatchSink {
 
   send(response: etcdserverpb.WatchResponse): boolean {
     return this.call.send(response)
+  }
+
+  trySendLent(bytes: LentBytes, start: number, end: number): boolean {
+    return this.call.trySendLent?.(bytes, start, end) === true
   }
 
   get bufferedBytes(): number {

@@ -15,7 +15,7 @@
 
 import { invariant, type Key, type LeaseId } from '../../base/index.js'
 import { encodeDeletion, encodeKeyValue, encodeTombstone, leaseBytesOf } from '../../proto/index.js'
-import { StoredChange } from './change.js'
+import { NewPut, StoredChange } from './change.js'
 import { type KeyIndex, OPEN_END } from './keys/key-index.js'
 import { type KeyRecord, KeyState } from './keys/key-record.js'
 import type { PrefixMeters } from './keys/prefix-meters.js'
@@ -72,7 +72,7 @@ export class WriteTxn {
     return this.#changeCount
   }
 
-  /** Writes a key; `value` is copied. */
+  /** Writes a key; `value` is frozen, since the change for the listeners refers to it. */
   put(key: Key, value: Uint8Array, lease: LeaseId): void {
     invariant(!this.#ended, 'put after the end of the transaction')
     this.puts++
@@ -86,7 +86,7 @@ export class WriteTxn {
     record.setSizes(kv.length, leaseBytesOf(lease))
     this.#meters.note(key, bytesBefore, kv.length)
     this.#log.append(main, sub, false, kv)
-    if (this.#keepsChanges()) this.#note(new StoredChange(key, 'put', main, sub, kv, create))
+    if (this.#keepsChanges()) this.#note(new NewPut(key, main, sub, create, version, value, lease, kv.length))
   }
 
   /** Deletes a key; false when it does not exist. */

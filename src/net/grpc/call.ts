@@ -5,7 +5,7 @@
 // shutdown can still cut the call short, and metrics count it as open.
 
 import { type Endpoint, type Invoker, type LargeRequestLimiter, NOT_STARTED } from '../../api/invoker/index.js'
-import { poison, EMPTY_BYTES } from '../../base/index.js'
+import { poison, EMPTY_BYTES, type KeepLent, type LentBytes } from '../../base/index.js'
 import {
   type MemoryAllowance,
   ANONYMOUS,
@@ -23,6 +23,7 @@ import {
   type MessageSource,
 } from '../../env/index.js'
 import { grpcStatuses } from './grpc-text.js'
+import { writeUint32 } from '../http2/protocol.js'
 import type { Body } from '../http2/stream.js'
 import { Http2Error, type Http2Stream, type Http2Request, type StreamReader, sizeOfBody } from '../http2/index.js'
 import { RESPONSE_FIELDS, failureFields, trailersOf } from './response-fields.js'
@@ -35,6 +36,8 @@ export interface ServerContext {
   readonly clock: Clock
   readonly invoker: Invoker
   readonly receiveBytesMax: number
+  /** Copies a request out of its socket's read. */
+  readonly keep: KeepLent
   readonly deadlines: Deadlines
   readonly slices: TaskQueue
   readonly largeRequests: LargeRequestLimiter
@@ -74,8 +77,6 @@ export interface ConnectionContext {
 export interface ReceivedRequest {
   readonly message: unknown
   readonly bytes: Uint8Array
-  readonly start: number
-  readonly end: number
 }
 
 const OK: Status = { code: Code.ok, message: '' }
@@ -143,7 +144,7 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
     return this.#isEnded
   }
 
-  abstract onData(bytes: Buffer, start: number, end: number): void
+  abstract onData(bytes: LentBytes, start: number, end: number): void
   abstract onEnd(): void
   abstract decodeRequest(): unknown
   /** Tells the service that the call was canceled: by the client, its deadline, the transport or a shutdown. */
@@ -242,8 +243,8 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
     return true
   }
 
-  /** Reports whether there is memory to decode the request `bytes[start, end)` now. */
-  protected mayDecode(_bytes: Uint8Array, _start: number, _end: number): boolean {
+  /** Reports whether there is memory to decode the request now. */
+  protected mayDecode(_bytes: Uint8Array): boolean {
     return true
   }
 
@@ -251,14 +252,7 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
    * Decodes a request message. Returns undefined when it is invalid, which ends the call with the reason, or when it has
    * to wait (`mayDecode`).
    */
-  protected decode(
-    method: Method,
-    flag: number,
-    bytes: Uint8Array,
-    start: number,
-    end: number,
-    malformed: Status,
-  ): ReceivedRequest | undefined {
+  protected decode(method: Method, flag: number, bytes: Uint8Array, malformed: Status): ReceivedRequest | undefined {
     try {
       if (flag !== 0) {
         // A request of a few kilobytes can leave megabytes of garbage without asking the ledger for anything. A crowd
@@ -268,8 +262,8 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
           flag,
           this.#request.grpcEncoding,
           bytes,
-          start,
-          end,
+          0,
+          bytes.length,
           this.server.receiveBytesMax,
         )
         if (isStatus(plain)) {
@@ -277,11 +271,9 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
           return undefined
         }
         bytes = plain
-        start = 0
-        end = plain.length
       }
-      if (!this.mayDecode(bytes, start, end)) return undefined
-      return { message: method.request.decode(bytes, start, end, this.sender), bytes, start, end }
+      if (!this.mayDecode(bytes)) return undefined
+      return { message: method.request.decode(bytes, 0, bytes.length, this.sender), bytes }
     } catch (error) {
       if (error instanceof Error && error.name === 'MalformedMessage') this.cut('canceled', malformed)
       else this.contain(error)
@@ -321,16 +313,23 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
     poison?.(HEAD, 1)
   }
 
+  /** See `StreamCall.trySendLent`. The first message is refused, since the headers must precede it. */
+  trySendLent(bytes: LentBytes, start: number, end: number): boolean {
+    if (this.#isEnded || !this.#hasSentHeaders) return false
+    writeUint32(HEAD, 1, end - start)
+    const isSent = this.#stream.tryWriteLent(HEAD, bytes, start, end)
+    poison?.(HEAD, 1)
+    if (isSent) this.server.invoker.sent(this.#endpoint, this, end - start)
+    return isSent
+  }
+
   #writeHead(sizeBytes: number): void {
     this.server.invoker.sent(this.#endpoint, this, sizeBytes)
     if (!this.#hasSentHeaders) {
       this.#hasSentHeaders = true
       this.#stream.respond(RESPONSE_FIELDS, false)
     }
-    HEAD[1] = sizeBytes >>> 24
-    HEAD[2] = sizeBytes >>> 16
-    HEAD[3] = sizeBytes >>> 8
-    HEAD[4] = sizeBytes
+    writeUint32(HEAD, 1, sizeBytes)
   }
 
   protected finishOk(): void {

@@ -15,7 +15,7 @@ t.test('reads complete messages from bytes cut anywhere', async (t) => {
       let start = pos
       const end = Math.min(pos + step, bytes.length)
       while (start < end && reader.next(bytes, start, end)) {
-        got.push([reader.flag, Buffer.from(reader.bytes.subarray(reader.start, reader.end)).toString()])
+        got.push([reader.flag, Buffer.from(reader.message).toString()])
         start = reader.pos
       }
     }

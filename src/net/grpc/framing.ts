@@ -1,7 +1,7 @@
 // Reads messages from body bytes. Each has a flag byte (1: compressed), four bytes of length, and the data.
 
 import { gunzipSync } from 'node:zlib'
-import { EMPTY_BYTES, errorCode } from '../../base/index.js'
+import { EMPTY_BYTES, errorCode, copyLent, type KeepLent, keepLent, type LentBytes } from '../../base/index.js'
 import { Code, type Status } from '../../env/index.js'
 import { grpcStatuses } from './grpc-text.js'
 import { readUint32 } from '../http2/protocol.js'
@@ -11,19 +11,18 @@ export const MESSAGE_HEAD_BYTES = 5
 const PIECE_BYTES = 16 * 1024
 const HUGE_BYTES = 4 * 1024 * 1024
 
-/** Finds the messages in a stream of bytes; complete ones are not copied. */
+/** Finds the messages in a stream of bytes; each is copied into memory that its receiver owns. */
 export class MessageReader {
   /** Maximum size of the next message as transferred. */
   bytesMax: number
-  /** The current message: `bytes[start, end)` with its flag. */
-  bytes: Uint8Array = EMPTY_BYTES
-  start = 0
-  end = 0
+  /** The current message, and its flag. */
+  message: Uint8Array = EMPTY_BYTES
   flag = 0
   /** Position in the last input of `next` where reading continues. */
   pos = 0
   /** Set when a message exceeds `bytesMax`: the status with which the call must end. */
   problem: Status | undefined = undefined
+  readonly #keep: KeepLent
   readonly #head = new Uint8Array(MESSAGE_HEAD_BYTES)
   #headBytes = 0
   #body: Buffer | undefined
@@ -32,7 +31,9 @@ export class MessageReader {
   /** Size of the largest message that has arrived in pieces. The next buffer starts at up to twice this size. */
   #largestBytes = 0
 
-  constructor(bytesMax: number) {
+  /** `keep` copies a message that arrives in one piece. */
+  constructor(bytesMax: number, keep = keepLent) {
+    this.#keep = keep
     this.bytesMax = bytesMax
   }
 
@@ -52,19 +53,18 @@ export class MessageReader {
   }
 
   /**
-   * Continues reading in `bytes[start, end)`, frozen. True when a message is complete. Otherwise all bytes were
+   * Continues reading in `bytes[start, end)`. True when a message is complete. Otherwise all bytes were
    * consumed, or there is a `problem`.
    */
-  next(bytes: Uint8Array, start: number, end: number): boolean {
+  next(bytes: LentBytes, start: number, end: number): boolean {
     if (this.#headBytes === 0 && end - start >= MESSAGE_HEAD_BYTES) {
       const sizeBytes = readUint32(bytes, start + 1)
       if (!this.#allows(sizeBytes)) return false
       const bodyStart = start + MESSAGE_HEAD_BYTES
       if (end - bodyStart >= sizeBytes) {
         this.flag = bytes[start]!
-        this.bytes = bytes
-        this.start = bodyStart
-        this.pos = this.end = bodyStart + sizeBytes
+        this.pos = bodyStart + sizeBytes
+        this.message = this.#keep(bytes, bodyStart, this.pos)
         return true
       }
     }
@@ -73,10 +73,10 @@ export class MessageReader {
 
   /** Drops the current message, which an idle stream would otherwise keep in memory. */
   forget(): void {
-    this.bytes = EMPTY_BYTES
+    this.message = EMPTY_BYTES
   }
 
-  #gather(bytes: Uint8Array, start: number, end: number): boolean {
+  #gather(bytes: LentBytes, start: number, end: number): boolean {
     if (this.#headBytes < MESSAGE_HEAD_BYTES) {
       while (this.#headBytes < MESSAGE_HEAD_BYTES && start < end) this.#head[this.#headBytes++] = bytes[start++]!
       if (this.#headBytes < MESSAGE_HEAD_BYTES) return false
@@ -88,10 +88,8 @@ export class MessageReader {
     this.#append(bytes, start, start + taken)
     if (this.#bodyBytes < this.#wantedBytes) return false
     this.flag = this.#head[0]!
-    this.bytes = this.#body ?? EMPTY_BYTES
-    this.start = 0
-    this.end = this.#wantedBytes
-    this.#largestBytes = Math.max(this.#largestBytes, this.end)
+    this.message = this.#body ?? EMPTY_BYTES
+    this.#largestBytes = Math.max(this.#largestBytes, this.#wantedBytes)
     this.pos = start + taken
     this.#headBytes = 0
     this.#body = undefined
@@ -102,7 +100,7 @@ export class MessageReader {
    * Appends to the incomplete message. The buffer grows with the bytes that have arrived, so that a client cannot claim
    * memory just by announcing a large length.
    */
-  #append(bytes: Uint8Array, start: number, end: number): void {
+  #append(bytes: LentBytes, start: number, end: number): void {
     const total = this.#bodyBytes + end - start
     if (total === 0) return
     let body = this.#body
@@ -117,7 +115,7 @@ export class MessageReader {
       if (body !== undefined) body.copy(grown, 0, 0, this.#bodyBytes)
       this.#body = body = grown
     }
-    body.set(bytes.subarray(start, end), this.#bodyBytes)
+    copyLent(bytes, start, end, body, this.#bodyBytes)
     this.#bodyBytes = total
   }
 

@@ -4,7 +4,7 @@
 
 import { type IncomingMessage, type Server, request as httpRequest } from 'node:http'
 import { Duplex } from 'node:stream'
-import { EMPTY_BYTES, errorCode } from '../../base/index.js'
+import { EMPTY_BYTES, errorCode, keepLent, type LentBytes } from '../../base/index.js'
 import type { Edge } from '../../env/index.js'
 import { PreparedField } from '../hpack/index.js'
 import { createAnyMethodServer } from '../any-method.js'
@@ -108,9 +108,9 @@ class BridgedRequest implements StreamReader {
     this.#request.flushHeaders()
   }
 
-  onData(bytes: Buffer, start: number, end: number): void {
+  onData(bytes: LentBytes, start: number, end: number): void {
     if (this.#isOver) return
-    this.#request.write(bytes.subarray(start, end))
+    this.#request.write(keepLent(bytes, start, end))
     if (this.#request.writableLength > BODY_BYTES_MAX) this.#stream.hold()
   }
 

@@ -44,6 +44,7 @@ class OwnGrpcServer implements GrpcServer {
       clock: options.clock,
       invoker: options.invoker,
       receiveBytesMax: options.receiveBytesMax,
+      keep: this.#batcher.readBuffers.keep,
       deadlines: new Deadlines(options.clock),
       slices: this.#batcher.slices,
       largeRequests: new LargeRequestLimiter(

@@ -1,5 +1,6 @@
 // A call with a stream of responses, and often of requests.
 
+import { keepLent, type LentBytes } from '../../base/index.js'
 import type { AdapterStreamCall, StreamEndpoint } from '../../api/invoker/index.js'
 import type { CancelCause, Status, StreamHandler, StreamMethod, Steps } from '../../env/index.js'
 import { grpcStatuses } from './grpc-text.js'
@@ -41,7 +42,7 @@ export class StreamRpc extends BaseCall implements AdapterStreamCall {
     super(stream, request, endpoint, context, deadlineMs)
     this.#endpoint = endpoint
     this.#method = endpoint.method
-    this.#reader = new MessageReader(context.server.receiveBytesMax)
+    this.#reader = new MessageReader(context.server.receiveBytesMax, context.server.keep)
     context.server.openStreams++
   }
 
@@ -95,9 +96,9 @@ export class StreamRpc extends BaseCall implements AdapterStreamCall {
     if (this.finish(status)) this.#leave()
   }
 
-  onData(bytes: Buffer, start: number, end: number): void {
+  onData(bytes: LentBytes, start: number, end: number): void {
     if (this.isEnded) return
-    if (this.#isPaused() || this.#isReading) this.#keep(Buffer.from(bytes.subarray(start, end)))
+    if (this.#isPaused() || this.#isReading) this.#keep(keepLent(bytes, start, end))
     else this.#read(bytes, start, end)
   }
 
@@ -153,12 +154,13 @@ export class StreamRpc extends BaseCall implements AdapterStreamCall {
     return this.#isBlocked && this.#method.kind === 'bidi_stream'
   }
 
-  #read(bytes: Buffer, start: number, end: number): void {
+  /** `kept` is `bytes`, if this call owns them. Copying their rest again at each pause would take quadratic time. */
+  #read(bytes: LentBytes, start: number, end: number, kept?: Buffer): void {
     const reader = this.#reader
     this.#isReading = true
     while (start < end && !this.isEnded) {
       if (this.#isPaused()) {
-        this.#keepFirst(bytes.subarray(start, end))
+        this.#keepFirst(kept?.subarray(start, end) ?? keepLent(bytes, start, end))
         break
       }
       reader.bytesMax = this.#handler?.receiveBytesMax ?? this.server.receiveBytesMax
@@ -181,16 +183,14 @@ export class StreamRpc extends BaseCall implements AdapterStreamCall {
       const bytes = this.#unread.shift()
       if (bytes === undefined) break
       this.#unreadBytes -= bytes.length
-      this.#read(bytes, 0, bytes.length)
+      this.#read(bytes, 0, bytes.length, bytes)
     }
     if (this.isEnded || this.#isPaused()) return
     this.stream.release()
     if (this.#isEndedByClient) this.#endRequests()
   }
 
-  /**
-   * Buffers bytes that cannot be read yet. `bytes` must be a copy, since a view would keep its whole chunk in memory.
-   */
+  /** Buffers bytes that cannot be read yet. */
   #keep(bytes: Buffer): void {
     this.#unread.push(bytes)
     // Merge the pieces: the overhead of many tiny buffers would exceed the bytes that are counted.
@@ -208,17 +208,17 @@ export class StreamRpc extends BaseCall implements AdapterStreamCall {
 
   /** Decodes the reader's current message, and passes it to the service. */
   #onMessage(): void {
-    const { flag, bytes, start, end } = this.#reader
+    const { flag, message } = this.#reader
     this.#reader.forget()
     if (this.#isReceived && this.#method.kind === 'server_stream') return
-    const decoded = this.decode(this.#method, flag, bytes, start, end, grpcStatuses.malformedMessage)
+    const decoded = this.decode(this.#method, flag, message, grpcStatuses.malformedMessage)
     if (decoded === undefined) return
     // The invoker keeps such a request until the call ends (`onlyRequest`), so its memory must be counted.
     const isKept = this.#method.kind === 'server_stream' && !this.isEndless
-    if (isKept && !this.keepRequest(decoded.end - decoded.start)) return
+    if (isKept && !this.keepRequest(decoded.bytes.length)) return
     this.#isReceived = true
     try {
-      this.server.invoker.received(this.#endpoint, this, decoded.message, decoded.end - decoded.start)
+      this.server.invoker.received(this.#endpoint, this, decoded.message, decoded.bytes.length)
       this.#handler?.onMessage(decoded.message)
     } catch (error) {
       this.contain(error)

@@ -1,5 +1,6 @@
 // A call with one request and one response.
 
+import type { LentBytes } from '../../base/index.js'
 import type { AdapterUnaryCall, LongRequest, UnaryEndpoint } from '../../api/invoker/index.js'
 import type { ResponseWatcher, CancelCause, Status } from '../../env/index.js'
 import { grpcStatuses } from './grpc-text.js'
@@ -22,10 +23,8 @@ export class UnaryRpc extends BaseCall implements AdapterUnaryCall, LongRequest 
   #isLarge = false
   /** The same, for `Invoker.decodedRequests`. */
   #hasLongLists = false
-  /** The encoded request is `#bytes[#start, #end)`. It is kept only while the call waits to start, or for `watcher`. */
+  /** The encoded request. It is kept only while the call waits to start, or for `watcher`. */
   #bytes: Uint8Array = NO_BYTES
-  #start = 0
-  #end = 0
   /** gRPC's "compressed" flag of the request in `#bytes`, while the call waits to start. */
   #flag = 0
   #cancelListener: ((cause: CancelCause) => void) | undefined = undefined
@@ -66,20 +65,20 @@ export class UnaryRpc extends BaseCall implements AdapterUnaryCall, LongRequest 
   }
 
   decodeRequest(): unknown {
-    return this.#endpoint.method.request.decode(this.#bytes, this.#start, this.#end, this.sender)
+    return this.#endpoint.method.request.decode(this.#bytes, 0, this.#bytes.length, this.sender)
   }
 
   onCancel(listener: (cause: CancelCause) => void): void {
     this.#cancelListener = listener
   }
 
-  onData(bytes: Buffer, start: number, end: number): void {
+  onData(bytes: LentBytes, start: number, end: number): void {
     if (this.isEnded || this.#isReceived) return
     const bodyStart = start + MESSAGE_HEAD_BYTES
     if (this.#reader === undefined && bodyStart <= end) {
       const sizeBytes = readUint32(bytes, start + 1)
       if (sizeBytes <= this.server.receiveBytesMax && bodyStart + sizeBytes <= end) {
-        this.#onMessage(bytes[start]!, bytes, bodyStart, bodyStart + sizeBytes)
+        this.#onMessage(bytes[start]!, this.server.keep(bytes, bodyStart, bodyStart + sizeBytes))
         return
       }
     }
@@ -87,7 +86,7 @@ export class UnaryRpc extends BaseCall implements AdapterUnaryCall, LongRequest 
     if (reader.next(bytes, start, end)) {
       this.countHeld(0)
       this.#reader = undefined
-      this.#onMessage(reader.flag, reader.bytes, reader.start, reader.end)
+      this.#onMessage(reader.flag, reader.message)
     } else if (reader.problem !== undefined) this.finish(reader.problem)
     else if (this.countHeld(reader.heldBytes) && !this.#isLarge) {
       if (!this.#reserve(reader.wantedBytes)) this.stream.hold()
@@ -112,7 +111,7 @@ export class UnaryRpc extends BaseCall implements AdapterUnaryCall, LongRequest 
     const bytes = this.#bytes
     this.#bytes = NO_BYTES
     this.countHeld(0)
-    this.#invoke(this.#flag, bytes, 0, bytes.length)
+    this.#invoke(this.#flag, bytes)
   }
 
   protected override get isPaced(): boolean {
@@ -123,10 +122,10 @@ export class UnaryRpc extends BaseCall implements AdapterUnaryCall, LongRequest 
     return this.server.largeRequests.has(this)
   }
 
-  protected override mayDecode(bytes: Uint8Array, start: number, end: number): boolean {
+  protected override mayDecode(bytes: Uint8Array): boolean {
     const { decodedRequests } = this.server.invoker
     if (this.#hasLongLists) return decodedRequests.has(this)
-    const decodedBytes = this.#endpoint.method.request.decodedBytes?.(bytes, start, end) ?? 0
+    const decodedBytes = this.#endpoint.method.request.decodedBytes?.(bytes, 0, bytes.length) ?? 0
     if (decodedBytes === 0) return true
     this.#hasLongLists = true
     return decodedRequests.reserve(this, this, decodedBytes)
@@ -142,24 +141,24 @@ export class UnaryRpc extends BaseCall implements AdapterUnaryCall, LongRequest 
     this.#cancelListener?.(cause)
   }
 
-  #onMessage(flag: number, bytes: Uint8Array, start: number, end: number): void {
+  #onMessage(flag: number, bytes: Uint8Array): void {
     this.#isReceived = true
     // The only request is complete, so a WINDOW_UPDATE for this stream would be wasted.
     this.stream.hold()
-    const isReserved = this.#reserve(end - start)
+    const isReserved = this.#reserve(bytes.length)
     if (flag === 0 && isReserved && !this.#mustWaitForOutput()) {
-      this.#invoke(flag, bytes, start, end)
+      this.#invoke(flag, bytes)
       return
     }
-    if (this.#keep(flag, bytes, start, end) && isReserved) this.#startLater()
+    if (this.#keep(flag, bytes) && isReserved) this.#startLater()
   }
 
   /** Keeps the request for `start`. Returns false if there is no memory for that, which ends the call. */
-  #keep(flag: number, bytes: Uint8Array, start: number, end: number): boolean {
-    if (!this.countHeld(end - start)) return false
+  #keep(flag: number, bytes: Uint8Array): boolean {
+    if (!this.countHeld(bytes.length)) return false
     this.#flag = flag
-    // Copy the request: a view would keep the whole socket chunk in memory while the call waits.
-    this.#bytes = new Uint8Array(bytes.subarray(start, end))
+    // Copy the request: it may share a block, all of which would stay in memory while the call waits.
+    this.#bytes = new Uint8Array(bytes)
     return true
   }
 
@@ -204,18 +203,16 @@ export class UnaryRpc extends BaseCall implements AdapterUnaryCall, LongRequest 
   }
 
   /** Decodes the request, and passes it to the invoker. */
-  #invoke(flag: number, bytes: Uint8Array, start: number, end: number): void {
-    const received = this.decode(this.#endpoint.method, flag, bytes, start, end, grpcStatuses.malformedRequest)
+  #invoke(flag: number, bytes: Uint8Array): void {
+    const received = this.decode(this.#endpoint.method, flag, bytes, grpcStatuses.malformedRequest)
     if (received === undefined) {
       // The call waits for memory to decode its request, until `onReserved`.
-      if (!this.isEnded) this.#keep(flag, bytes, start, end)
+      if (!this.isEnded) this.#keep(flag, bytes)
       return
     }
-    if (this.#endpoint.method.endless === true && !this.keepRequest(received.end - received.start)) return
+    if (this.#endpoint.method.endless === true && !this.keepRequest(received.bytes.length)) return
     this.#bytes = received.bytes
-    this.#start = received.start
-    this.#end = received.end
-    this.server.invoker.invoke(this.#endpoint, received.message, received.end - received.start, this)
+    this.server.invoker.invoke(this.#endpoint, received.message, received.bytes.length, this)
     if (this.watcher === undefined) this.#bytes = NO_BYTES
   }
 

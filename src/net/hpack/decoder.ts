@@ -7,7 +7,7 @@
 //   0001xxxx  literal, never added        6.2.3
 // x begins an integer (5.1) which runs on while its bytes have the high bit; index 0 in a literal: a name follows.
 
-import { bufferOf } from '../../base/index.js'
+import { latin1OfLent, type LentBytes } from '../../base/index.js'
 import { CompressionError } from './compression-error.js'
 import { DynamicTable } from './dynamic-table.js'
 import { HeaderField } from './field.js'
@@ -21,7 +21,7 @@ export class HpackDecoder {
   readonly #table: DynamicTable
   readonly #tableBytesMax: number
   readonly #listBytesMax: number
-  #bytes: Uint8Array = new Uint8Array(0)
+  #bytes: LentBytes = new Uint8Array(0)
   #pos = 0
   #end = 0
   #generation = 0
@@ -51,7 +51,7 @@ export class HpackDecoder {
    * Decodes the block `bytes[start, end)`. Owned result.
    * @throws CompressionError; the decoder must not be used afterwards.
    */
-  decode(bytes: Uint8Array, start: number, end: number): HeaderField[] {
+  decode(bytes: LentBytes, start: number, end: number): HeaderField[] {
     this.#bytes = bytes
     this.#pos = start
     this.#end = end
@@ -127,8 +127,8 @@ export class HpackDecoder {
 const EMPTY = new Uint8Array(0)
 
 /** Most literals are short: building them here costs less than a call into native code. */
-function latin1(bytes: Uint8Array, start: number, end: number): string {
-  if (end - start > 12) return bufferOf(bytes).toString('latin1', start, end)
+function latin1(bytes: LentBytes, start: number, end: number): string {
+  if (end - start > 12) return latin1OfLent(bytes, start, end)
   let text = ''
   for (let i = start; i < end; i++) text += String.fromCharCode(bytes[i]!)
   return text

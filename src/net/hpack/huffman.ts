@@ -1,6 +1,7 @@
 // The Huffman code of RFC 7541, Appendix B. The code is canonical: sorted by length, then by symbol, each code is its
 // predecessor plus one. So the lengths are enough to derive it.
 
+import type { LentBytes } from '../../base/index.js'
 import { CompressionError } from './compression-error.js'
 
 /** Code lengths of the symbols 0..255 in bits; the last one is the end of string (EOS), which never appears whole. */
@@ -40,7 +41,7 @@ let scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
  * @throws CompressionError when a code is unknown, EOS appears, or the padding is not the beginning of EOS of at most 7
  * bits.
  */
-export function huffmanDecode(bytes: Uint8Array, start: number, end: number): string {
+export function huffmanDecode(bytes: LentBytes, start: number, end: number): string {
   // The shortest code has 5 bits, which bounds the decoded length.
   const most = Math.ceil(((end - start) * 8) / 5)
   if (most > scratch.length) scratch = Buffer.allocUnsafeSlow(most)

@@ -1,6 +1,8 @@
 // Cache of decoded header blocks. Clients repeat a block byte for byte once its fields are in the table, and its
 // meaning stays the same until the table changes.
 
+import { keepLent, type LentBytes } from '../../base/index.js'
+
 /** Maximum number and size of cached blocks: enough for the few methods that a client uses. */
 const ENTRIES_MAX = 8
 const BLOCK_BYTES_MAX = 64
@@ -12,7 +14,7 @@ export class HeaderBlockCache<T> {
   #oldest = 0
 
   /** Returns the cached value of the block `bytes[start, end)`, unless HPACK's table has changed (`generation`). */
-  get(generation: number, bytes: Buffer, start: number, end: number): T | undefined {
+  get(generation: number, bytes: LentBytes, start: number, end: number): T | undefined {
     if (generation !== this.#generation) return undefined
     const blocks = this.#blocks
     for (let i = 0; i < blocks.length; i++) {
@@ -22,7 +24,7 @@ export class HeaderBlockCache<T> {
   }
 
   /** Caches a copy of the block. Decoding it must not have changed HPACK's table, whose version is `generation`. */
-  add(generation: number, bytes: Buffer, start: number, end: number, value: T): void {
+  add(generation: number, bytes: LentBytes, start: number, end: number, value: T): void {
     if (generation !== this.#generation) {
       this.#generation = generation
       this.#blocks.length = 0
@@ -30,7 +32,7 @@ export class HeaderBlockCache<T> {
       this.#oldest = 0
     }
     if (end - start > BLOCK_BYTES_MAX) return
-    const block = Buffer.from(bytes.subarray(start, end))
+    const block = keepLent(bytes, start, end)
     if (this.#blocks.length < ENTRIES_MAX) {
       this.#blocks.push(block)
       this.#values.push(value)
@@ -42,7 +44,7 @@ export class HeaderBlockCache<T> {
   }
 }
 
-function equals(block: Buffer, bytes: Buffer, start: number, end: number): boolean {
+function equals(block: Buffer, bytes: LentBytes, start: number, end: number): boolean {
   const { length } = block
   if (length !== end - start) return false
   for (let i = 0; i < length; i++) if (block[i] !== bytes[start + i]) return false

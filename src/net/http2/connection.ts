@@ -3,6 +3,7 @@
 // sender.ts creates them, and requests go to the owner.
 
 import type { Socket } from 'node:net'
+import type { LentBytes } from '../../base/index.js'
 import type { Clock, Steps } from '../../env/index.js'
 import type { PreparedField } from '../hpack/index.js'
 import { remoteAddressText } from '../remote.js'
@@ -127,7 +128,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     socket.on('close', () => this.#onSocketClosed())
     // A half-closed connection is useless in HTTP/2: the client no longer reads responses.
     socket.on('end', () => socket.destroy())
-    this.#batcher.readBuffers.listen(socket, (chunk) => this.#onArrived(chunk))
+    this.#batcher.readBuffers.lend(socket, (chunk) => this.#onArrived(chunk))
     if (socket.destroyed) this.#clock.soon(() => this.#onSocketClosed())
   }
 
@@ -243,6 +244,12 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
   writeBody(stream: Http2Stream, prefix: Uint8Array, bytes: Body): void {
     this.sender.writeBody(stream, prefix, bytes)
     this.#onSent()
+  }
+
+  tryWriteLent(stream: Http2Stream, prefix: Uint8Array, bytes: LentBytes, start: number, end: number): boolean {
+    if (!this.sender.tryWriteLent(stream, prefix, bytes, start, end)) return false
+    this.#onSent()
+    return true
   }
 
   endStream(stream: Http2Stream, trailers: readonly PreparedField[] | undefined): void {
@@ -443,14 +450,13 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
 
   // ---- the socket
 
-  #onArrived(chunk: Buffer): void {
+  #onArrived(chunk: LentBytes): void {
     this.#unreadBytes += chunk.length
     this.#batcher.read(this, chunk)
     if (this.#unreadBytes > 0) this.#balanceReading()
   }
 
-  /** Parses a received chunk, and takes ownership of it. */
-  readChunk(chunk: Buffer): void {
+  readChunk(chunk: LentBytes): void {
     this.#unreadBytes -= chunk.length
     if (this.#isEnding || this.#isClosed) return
     if (this.#isPaused) this.#balanceReading()

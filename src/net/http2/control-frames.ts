@@ -1,5 +1,6 @@
 // Writes frames outside of stream bodies: in the order of the calls, without flow control.
 
+import { copyLent, type LentBytes } from '../../base/index.js'
 import { HTTP2_LIMITS } from './limits.js'
 import type { Output } from './output.js'
 import { type Http2Error, FRAME_HEAD_BYTES, Flag, FrameType, writeFrameHead, writeUint32 } from './protocol.js'
@@ -49,9 +50,9 @@ export class ControlFrames {
   }
 
   /** Acknowledges a ping with its payload `bytes[start, start + 8)`. */
-  pong(bytes: Buffer, start: number): void {
+  pong(bytes: LentBytes, start: number): void {
     const pos = this.#begin(FrameType.ping, Flag.ack, 0, 8)
-    bytes.copy(this.#output.chunk, pos, start, start + 8)
+    copyLent(bytes, start, start + 8, this.#output.chunk, pos)
   }
 
   /**
@@ -59,8 +60,8 @@ export class ControlFrames {
    * pings after each response unless a ping is outstanding, which would double the server's reads and writes. The delay
    * is harmless: the ping has no deadline, and the client's windows only grow faster.
    */
-  pongOrHold(bytes: Buffer, start: number, nowMs: number): void {
-    if (this.#probedMs === undefined && GO_PROBE.compare(bytes, start, start + 8) === 0) this.#probedMs = nowMs
+  pongOrHold(bytes: LentBytes, start: number, nowMs: number): void {
+    if (this.#probedMs === undefined && GO_PROBE.every((byte, i) => byte === bytes[start + i])) this.#probedMs = nowMs
     else this.pong(bytes, start)
   }
 

@@ -66,7 +66,7 @@ interface DialedStream {
   readonly reader: ResponseReceiver
 }
 
-export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
+export class DialedConnection implements StreamOwner, SenderOwner, FrameSink<Buffer> {
   // `StreamOwner` requires these two fields, but only the server's side uses them.
   readonly peer = ''
   readonly commonName = undefined
@@ -82,7 +82,7 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
   readonly #output: Output
   readonly #control: ControlFrames
   readonly #sender: Sender
-  readonly #frames = new FrameReader(this, HTTP2_LIMITS.frameBytes)
+  readonly #frames = new FrameReader<Buffer>(this, HTTP2_LIMITS.frameBytes)
   readonly #decoder = new HpackDecoder(HTTP2_LIMITS.headerTableBytes, HTTP2_LIMITS.headerListBytes)
   readonly #exchanges = new Map<number, DialedStream>()
   /** Streams whose readers wait for `onDrained`. */

@@ -2,20 +2,29 @@
 // chunk boundaries are copied. The exception is an unpadded DATA frame of the largest size. It is part of a message
 // that its reader joins anyway, so each of its pieces is passed on in place, as a DATA frame of its own.
 
+import { copyLent, type LentBytes } from '../../base/index.js'
 import { Flag, FRAME_HEAD_BYTES, FrameType, readUint31 } from './protocol.js'
 
 /** Internal flag on all but the last piece of a DATA frame that is passed on in pieces. It never occurs on the wire. */
 export const PARTIAL_FRAME_FLAG = 0x100
 
-export interface FrameSink {
+/** `Bytes` is the type of the chunks: `LentBytes`, or `Buffer` if payloads may be kept. */
+export interface FrameSink<Bytes extends LentBytes> {
   /** Receives a frame with the read-only payload `bytes[start, end)`. Returning false stops the reader permanently. */
-  onFrame(type: number, flags: number, id: number, bytes: Buffer, start: number, end: number): boolean
+  readonly onFrame: (
+    type: number,
+    flags: number,
+    id: number,
+    bytes: Bytes | Buffer,
+    start: number,
+    end: number,
+  ) => boolean
   /** Called when a frame head announces more than the allowed size; the reader stops. */
   onOversizeFrame(): void
 }
 
-export class FrameReader {
-  readonly #sink: FrameSink
+export class FrameReader<Bytes extends LentBytes = Buffer> {
+  readonly #sink: FrameSink<Bytes>
   readonly #frameBytesMax: number
   /** Beginning of an incomplete frame; first sized for the frame head, then for the frame. */
   #partial: Buffer | undefined
@@ -24,7 +33,7 @@ export class FrameReader {
   #missingBytes = 0
   #stopped = false
 
-  constructor(sink: FrameSink, frameBytesMax: number) {
+  constructor(sink: FrameSink<Bytes>, frameBytesMax: number) {
     this.#sink = sink
     this.#frameBytesMax = frameBytesMax
   }
@@ -34,8 +43,8 @@ export class FrameReader {
     this.#partial = undefined
   }
 
-  /** Parses `chunk` from `pos` on. The caller must not modify it afterwards, since payloads are views of it. */
-  read(chunk: Buffer, pos: number): void {
+  /** Parses `chunk` from `pos` on. */
+  read(chunk: Bytes, pos: number): void {
     while (this.#partial !== undefined && pos < chunk.length) pos = this.#fill(this.#partial, chunk, pos)
     const { length } = chunk
     while (!this.#stopped && length - pos >= FRAME_HEAD_BYTES) {
@@ -61,10 +70,10 @@ export class FrameReader {
     return (this.#partial = Buffer.allocUnsafeSlow(FRAME_HEAD_BYTES))
   }
 
-  #fill(partial: Buffer, chunk: Buffer, pos: number): number {
+  #fill(partial: Buffer, chunk: Bytes, pos: number): number {
     if (this.#missingBytes > 0) return this.#passPiece(partial, chunk, pos)
     const taken = Math.min(partial.length - this.#partialBytes, chunk.length - pos)
-    chunk.copy(partial, this.#partialBytes, pos, pos + taken)
+    copyLent(chunk, pos, pos + taken, partial, this.#partialBytes)
     this.#partialBytes += taken
     if (this.#partialBytes < partial.length) return pos + taken
     const sizeBytes = (partial[0]! << 16) | (partial[1]! << 8) | partial[2]!
@@ -94,7 +103,7 @@ export class FrameReader {
   /**
    * Passes on the next piece of a DATA frame. Only the last piece gets the frame's flags, which may include END_STREAM.
    */
-  #passPiece(head: Buffer, chunk: Buffer, pos: number): number {
+  #passPiece(head: Buffer, chunk: Bytes, pos: number): number {
     const end = Math.min(pos + this.#missingBytes, chunk.length)
     this.#missingBytes -= end - pos
     const isLast = this.#missingBytes === 0

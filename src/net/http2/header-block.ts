@@ -1,5 +1,6 @@
 // A header block split over several frames.
 
+import { keepLent, type LentBytes } from '../../base/index.js'
 import { HTTP2_LIMITS } from './limits.js'
 import { Http2Error, Flag } from './protocol.js'
 
@@ -18,9 +19,9 @@ export class HeaderBlock {
     this.startedMs = startedMs
   }
 
-  /** Adds `bytes[start, end)` without a copy. Returns false if the block is too long or has too many pieces. */
-  add(bytes: Buffer, start: number, end: number): boolean {
-    this.#parts.push(bytes.subarray(start, end))
+  /** Adds a copy of `bytes[start, end)`. Returns false if the block is too long or has too many pieces. */
+  add(bytes: LentBytes, start: number, end: number): boolean {
+    this.#parts.push(keepLent(bytes, start, end))
     this.#sizeBytes += end - start
     return this.#sizeBytes <= HTTP2_LIMITS.headerBlockBytes && this.#parts.length <= HTTP2_LIMITS.continuationFrames + 1
   }
@@ -36,7 +37,7 @@ export class HeaderBlock {
  */
 export function headerFragment(
   flags: number,
-  bytes: Buffer,
+  bytes: LentBytes,
   start: number,
   end: number,
 ): { readonly start: number; readonly end: number } | Http2Error {

@@ -88,9 +88,7 @@ export const HTTP2_LIMITS = {
    * connections, with 64 buffers kept: nine full collections a second, a fifth of all time.)
    */
   pooledBuffers: 512,
-  /**
-   * Size of the memory blocks that small socket reads (up to half a block) share. One live chunk keeps its block alive.
-   */
+  /** Size of the blocks that small copies of received bytes share. One live copy keeps its whole block alive. */
   sharedBytes: 16 * 1024,
   /** Bytes written to one socket per turn; the rest follows in the next turn, after the other connections. */
   turnBytes: 1024 * 1024,

@@ -2,7 +2,7 @@
 // callback.
 
 import type { Socket } from 'node:net'
-import { RingQueue } from '../../base/index.js'
+import { RingQueue, type LentBytes, poison } from '../../base/index.js'
 import { type Clock, type Scheduler, type Steps, type TaskQueue, schedulerOf } from '../../env/index.js'
 import { SharedReadBuffers } from './shared-read-buffers.js'
 import { HTTP2_LIMITS } from './limits.js'
@@ -17,13 +17,15 @@ export const CHUNK_BYTES = 64 * 1024
 const FEW_CONNECTIONS = 4
 /** With less free space than this a buffer counts as full. */
 export const BUFFER_FREE_BYTES_MIN = 1024
+/** Reused memory for received chunks that wait for a later turn. Further ones get memory of their own. */
+const WAITING_BYTES = 512 * 1024
 const SLOW_FOR_MS = 1000
 /** Entry in `#written` for a buffer that went back to the pool before its write callback ran. */
 const RETURNED = Buffer.alloc(0)
 
 export interface ChunkReader {
   /** Called once for each chunk, in order of arrival. */
-  readChunk(chunk: Buffer): void
+  readonly readChunk: (chunk: LentBytes) => void
 }
 
 interface BatchMember {
@@ -46,6 +48,9 @@ export class IoBatcher {
   /** Received chunks that wait to be read. */
   readonly #readers = new RingQueue<ChunkReader>()
   readonly #chunks = new RingQueue<Buffer>()
+  /** Holds `#chunks` up to `#waitingEnd`. It is used again once all of them are read. */
+  #waitingMemory: Buffer | undefined
+  #waitingEnd = 0
   readonly #alwaysGathers: boolean
   readonly #pool: Buffer[] = []
   #members: BatchMember[] = []
@@ -67,7 +72,7 @@ export class IoBatcher {
   }
 
   /** Passes `chunk` to `reader`: now, or in order of arrival when the scheduler has time again. */
-  read(reader: ChunkReader, chunk: Buffer): void {
+  read(reader: ChunkReader, chunk: LentBytes): void {
     const scheduler = this.#scheduler
     if (this.#chunks.length === 0) {
       if (scheduler.leftMs > 0) {
@@ -78,17 +83,27 @@ export class IoBatcher {
       this.#reading.add(this.#readSteps())
     }
     this.#readers.push(reader)
-    this.#chunks.push(chunk)
+    this.#chunks.push(this.#copyToWait(chunk))
+  }
+
+  #copyToWait(chunk: LentBytes): Buffer {
+    const start = this.#waitingEnd
+    if (start + chunk.length > WAITING_BYTES) return this.readBuffers.keep(chunk, 0, chunk.length)
+    const memory = (this.#waitingMemory ??= Buffer.allocUnsafeSlow(WAITING_BYTES))
+    memory.set(chunk, start)
+    return memory.subarray(start, (this.#waitingEnd += chunk.length))
   }
 
   *#readSteps(): Steps<void> {
     for (;;) {
       this.#readers.shift()!.readChunk(this.#chunks.peek()!)
       // Dequeue the chunk only now. Otherwise one that arrives during `readChunk` could start a second task.
-      this.#chunks.shift()
-      if (this.#chunks.length === 0) return
+      const chunk = this.#chunks.shift()!
+      poison?.(chunk)
+      if (this.#chunks.length === 0) break
       yield
     }
+    this.#waitingEnd = 0
   }
 
   /**

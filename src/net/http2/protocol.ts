@@ -1,5 +1,7 @@
 // Constants and frame primitives of RFC 9113.
 
+import type { LentBytes } from '../../base/index.js'
+
 export const FrameType = {
   data: 0,
   headers: 1,
@@ -75,8 +77,8 @@ export function writeUint32(out: Uint8Array, pos: number, value: number): void {
   out[pos + 3] = value
 }
 
-export const readUint32 = (bytes: Uint8Array, pos: number): number =>
+export const readUint32 = (bytes: LentBytes, pos: number): number =>
   ((bytes[pos]! << 24) | (bytes[pos + 1]! << 16) | (bytes[pos + 2]! << 8) | bytes[pos + 3]!) >>> 0
 
 /** Reads a stream ID or a window increment: 32 bits without the reserved top bit. */
-export const readUint31 = (bytes: Uint8Array, pos: number): number => readUint32(bytes, pos) & 0x7fff_ffff
+export const readUint31 = (bytes: LentBytes, pos: number): number => readUint32(bytes, pos) & 0x7fff_ffff

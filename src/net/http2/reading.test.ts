@@ -17,15 +17,17 @@ const setup = (chunkMs: number) => {
   const batcher = new IoBatcher(clock)
   const read: string[] = []
   const add = (name: string): void => {
+    const loan = Buffer.from(name)
     batcher.read(
       {
         readChunk: (chunk) => {
-          read.push(chunk.toString())
+          read.push(Buffer.from(chunk).toString())
           nowMs += chunkMs
         },
       },
-      Buffer.from(name),
+      loan,
     )
+    loan.fill(0)
   }
   const endTurn = (): void => {
     for (const callback of soon.splice(0)) callback()
@@ -46,6 +48,16 @@ t.test('a turn reads within its budget, and the next ones continue in order of a
   endTurn()
   t.same(read, ['a', 'b', 'c', 'd', 'e', 'f'])
   t.equal(soon.length, 0)
+})
+
+t.test('chunks that wait keep their bytes, also beyond the memory that is reused for them', async (t) => {
+  const { add, read, endTurn, soon } = setup(REQUEST_BUDGET_MS)
+  for (const letters of ['abcdefghijkl', 'mnopqrstuvwx']) {
+    const chunks = [...letters].map((letter) => letter.repeat(60_000))
+    for (const chunk of chunks) add(chunk)
+    while (soon.length > 0) endTurn()
+    t.ok(read.splice(0).join() === chunks.join())
+  }
 })
 
 t.test('reads single chunks at once', async (t) => {

@@ -4,6 +4,7 @@
 // then the socket). Clients were written against etcd, so a violation of RFC 9113 that grpc-go's server ignores is no
 // error here. It only counts against the limit of useless frames. docs/internals/transport.md lists every case.
 
+import type { LentBytes } from '../../base/index.js'
 import type { Clock } from '../../env/index.js'
 import { CompressionError, type HeaderField, HpackDecoder } from '../hpack/index.js'
 import { HeaderBlockCache } from './block-cache.js'
@@ -41,11 +42,11 @@ export interface ReceiverHost {
 /** Internal flag beside those of the protocol: the padding of a HEADERS frame is longer than the frame. */
 const BAD_PADDING = 0x100
 
-export class Receiver implements FrameSink {
+export class Receiver implements FrameSink<LentBytes> {
   readonly #host: ReceiverHost
   readonly #clock: Clock
   readonly #streamsMax: number
-  readonly #reader: FrameReader
+  readonly #reader: FrameReader<LentBytes>
   readonly #decoder = new HpackDecoder(HTTP2_LIMITS.headerTableBytes, HTTP2_LIMITS.headerListBytes)
   readonly #headerCache = new HeaderBlockCache<Http2Request>()
   readonly #closedStreams = new ClosedStreams()
@@ -68,11 +69,11 @@ export class Receiver implements FrameSink {
     this.#streamsMax = Math.min(streamsMax, HTTP2_LIMITS.openStreams)
     this.#openedMs = clock.monotonicMs()
     this.#guard = new FloodGuard(this.#openedMs)
-    this.#reader = new FrameReader(this, HTTP2_LIMITS.frameBytes)
+    this.#reader = new FrameReader<LentBytes>(this, HTTP2_LIMITS.frameBytes)
   }
 
-  /** Parses `chunk` from `pos` on; it must not be modified afterwards. `nowMs` is monotonic time. */
-  read(chunk: Buffer, pos: number, nowMs: number): void {
+  /** Parses `chunk` from `pos` on. `nowMs` is monotonic time. */
+  read(chunk: LentBytes, pos: number, nowMs: number): void {
     this.#guard.onArrival(nowMs)
     this.#reader.read(chunk, pos)
   }
@@ -104,7 +105,7 @@ export class Receiver implements FrameSink {
     this.#closedStreams.add(id, end)
   }
 
-  onFrame(type: number, flags: number, id: number, bytes: Buffer, start: number, end: number): boolean {
+  onFrame(type: number, flags: number, id: number, bytes: LentBytes, start: number, end: number): boolean {
     if (this.#block !== undefined && type !== FrameType.continuation) {
       this.#fail(Http2Error.protocolError, 'CONTINUATION expected')
     } else if (!this.#hasSettings && type !== FrameType.settings) {
@@ -151,7 +152,7 @@ export class Receiver implements FrameSink {
 
   // ---- DATA
 
-  #onData(flags: number, id: number, bytes: Buffer, start: number, end: number): void {
+  #onData(flags: number, id: number, bytes: LentBytes, start: number, end: number): void {
     const sizeBytes = end - start
     if (id === 0) {
       this.#fail(Http2Error.protocolError, 'DATA without a stream')
@@ -184,7 +185,7 @@ export class Receiver implements FrameSink {
     else this.#onBody(stream, sizeBytes, bytes, start, end, ended)
   }
 
-  #onBody(stream: Http2Stream, frameBytes: number, bytes: Buffer, start: number, end: number, ended: boolean): void {
+  #onBody(stream: Http2Stream, frameBytes: number, bytes: LentBytes, start: number, end: number, ended: boolean): void {
     stream.receiveWindow -= frameBytes
     // An empty frame is allowed even if the window is negative, as it can be after we lowered the initial window.
     if (stream.receiveWindow < 0 && frameBytes > 0) {
@@ -225,7 +226,7 @@ export class Receiver implements FrameSink {
 
   // ---- HEADERS and CONTINUATION
 
-  #onHeaders(flags: number, id: number, bytes: Buffer, start: number, end: number): void {
+  #onHeaders(flags: number, id: number, bytes: LentBytes, start: number, end: number): void {
     if (id % 2 === 0) {
       this.#fail(Http2Error.protocolError, 'HEADERS on a stream that is not the client’s')
       return
@@ -247,7 +248,7 @@ export class Receiver implements FrameSink {
     }
   }
 
-  #onContinuation(flags: number, id: number, bytes: Buffer, start: number, end: number): void {
+  #onContinuation(flags: number, id: number, bytes: LentBytes, start: number, end: number): void {
     const block = this.#block
     if (block === undefined || block.id !== id) {
       this.#fail(Http2Error.protocolError, 'CONTINUATION without HEADERS')
@@ -259,14 +260,14 @@ export class Receiver implements FrameSink {
     this.#onBlock(id, block.flags, whole, 0, whole.length)
   }
 
-  #addToBlock(block: HeaderBlock, bytes: Buffer, start: number, end: number): boolean {
+  #addToBlock(block: HeaderBlock, bytes: LentBytes, start: number, end: number): boolean {
     if (block.add(bytes, start, end)) return true
     this.#fail(Http2Error.enhanceYourCalm, 'header block too long')
     return false
   }
 
   /** Handles a complete header block: opens a stream, or ends one with trailers. */
-  #onBlock(id: number, flags: number, bytes: Buffer, start: number, end: number): void {
+  #onBlock(id: number, flags: number, bytes: LentBytes, start: number, end: number): void {
     const ended = (flags & Flag.endStream) !== 0
     const isMalformed = (flags & BAD_PADDING) !== 0
     if (id > this.lastStreamId) {
@@ -287,7 +288,7 @@ export class Receiver implements FrameSink {
     } else this.#onEndedByPeer(stream)
   }
 
-  #decode(bytes: Buffer, start: number, end: number): HeaderField[] | undefined {
+  #decode(bytes: LentBytes, start: number, end: number): HeaderField[] | undefined {
     try {
       return this.#decoder.decode(bytes, start, end)
     } catch (error) {
@@ -298,7 +299,7 @@ export class Receiver implements FrameSink {
   }
 
   /** Returns the request, or the code to reset its stream with; undefined when the connection failed. */
-  #request(bytes: Buffer, start: number, end: number): Http2Request | Http2Error | undefined {
+  #request(bytes: LentBytes, start: number, end: number): Http2Request | Http2Error | undefined {
     const { generation } = this.#decoder
     const fields = this.#decode(bytes, start, end)
     if (fields === undefined) return undefined
@@ -339,7 +340,7 @@ export class Receiver implements FrameSink {
 
   // ---- the other frames
 
-  #onWindowUpdate(id: number, bytes: Buffer, start: number, end: number): void {
+  #onWindowUpdate(id: number, bytes: LentBytes, start: number, end: number): void {
     if (end - start !== 4) {
       this.#fail(Http2Error.frameSizeError, 'WINDOW_UPDATE of wrong size')
       return
@@ -383,7 +384,7 @@ export class Receiver implements FrameSink {
     reader?.onReset(false)
   }
 
-  #onSettings(flags: number, id: number, bytes: Buffer, start: number, end: number): void {
+  #onSettings(flags: number, id: number, bytes: LentBytes, start: number, end: number): void {
     const isAck = (flags & Flag.ack) !== 0
     if (id !== 0) this.#fail(Http2Error.protocolError, 'SETTINGS on a stream')
     else if ((end - start) % 6 !== 0 || (isAck && start < end)) {
@@ -397,7 +398,7 @@ export class Receiver implements FrameSink {
     }
   }
 
-  #onPing(flags: number, id: number, bytes: Buffer, start: number, end: number): void {
+  #onPing(flags: number, id: number, bytes: LentBytes, start: number, end: number): void {
     if (id !== 0) this.#fail(Http2Error.protocolError, 'PING on a stream')
     else if (end - start !== 8) this.#fail(Http2Error.frameSizeError, 'PING of wrong size')
     else if (!this.#countIdleFrame()) return

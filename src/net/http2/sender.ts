@@ -1,5 +1,6 @@
 // The sending half of a connection: flow control, frames, and the count of the bytes that wait.
 
+import { copyLent, EMPTY_BYTES, type LentBytes } from '../../base/index.js'
 import { SourceReader } from '../../api/invoker/index.js'
 import type { MessageSource } from '../../env/index.js'
 import { HpackEncoder, type PreparedField } from '../hpack/index.js'
@@ -164,26 +165,12 @@ export class Sender implements SourceWriter {
   /** Writes body bytes to the output where windows and fairness allow, otherwise to the stream's queue. */
   writeBody(stream: Http2Stream, prefix: Uint8Array, bytes: Body): void {
     const sizeBytes = prefix.length + sizeOfBody(bytes)
-    if (
-      stream.queuedBytes === 0 &&
-      !this.#order.hasSmall &&
-      sizeBytes <= this.#frameBytes &&
-      sizeBytes <= stream.sendWindow &&
-      sizeBytes <= this.#window &&
-      this.#directBytes < HTTP2_LIMITS.turnBytes &&
-      this.#output.heldBytes < DIRECT_OUTPUT_BYTES
-    ) {
+    if (sizeBytes <= this.#frameBytes && this.#mayBypassQueue(stream, sizeBytes)) {
       if (sizeBytes === 0) return
-      const pos = this.#output.reserve(FRAME_HEAD_BYTES + sizeBytes)
+      let at = this.#beginDirectFrame(stream, prefix, sizeBytes)
       const { chunk } = this.#output
-      writeFrameHead(chunk, pos, sizeBytes, FrameType.data, 0, stream.id)
-      let at = pos + FRAME_HEAD_BYTES
-      for (let i = 0; i < prefix.length; i++) chunk[at++] = prefix[i]!
       if (bytes instanceof Uint8Array) chunk.set(bytes, at)
       else for (let i = 0; i < bytes.length; at += bytes[i++]!.length) chunk.set(bytes[i]!, at)
-      stream.sendWindow -= sizeBytes
-      this.#window -= sizeBytes
-      this.#directBytes += sizeBytes
       return
     }
     const queue = (stream.queue ??= new SendQueue())
@@ -191,6 +178,44 @@ export class Sender implements SourceWriter {
     for (const piece of bytes instanceof Uint8Array ? [bytes] : bytes) if (piece.length > 0) queue.push(piece)
     this.#count(stream, queue)
     this.#makeReady(stream)
+  }
+
+  /** Like `writeBody`, but returns false instead of queueing. */
+  tryWriteLent(stream: Http2Stream, prefix: Uint8Array, bytes: LentBytes, start: number, end: number): boolean {
+    const sizeBytes = prefix.length + end - start
+    if (sizeBytes > HTTP2_LIMITS.smallBytes || !this.#mayBypassQueue(stream, sizeBytes)) return false
+    do {
+      const partBytes = Math.min(end - start, this.#frameBytes - prefix.length)
+      const pos = this.#beginDirectFrame(stream, prefix, prefix.length + partBytes)
+      copyLent(bytes, start, start + partBytes, this.#output.chunk, pos)
+      start += partBytes
+      prefix = EMPTY_BYTES
+    } while (start < end)
+    return true
+  }
+
+  #mayBypassQueue(stream: Http2Stream, sizeBytes: number): boolean {
+    return (
+      stream.queuedBytes === 0 &&
+      !this.#order.hasSmall &&
+      sizeBytes <= stream.sendWindow &&
+      sizeBytes <= this.#window &&
+      this.#directBytes < HTTP2_LIMITS.turnBytes &&
+      this.#output.heldBytes < DIRECT_OUTPUT_BYTES
+    )
+  }
+
+  /** Reserves a frame with `sizeBytes` of data that begin with `prefix`, and returns the position of the rest. */
+  #beginDirectFrame(stream: Http2Stream, prefix: Uint8Array, sizeBytes: number): number {
+    let pos = this.#output.reserve(FRAME_HEAD_BYTES + sizeBytes)
+    const { chunk } = this.#output
+    writeFrameHead(chunk, pos, sizeBytes, FrameType.data, 0, stream.id)
+    pos += FRAME_HEAD_BYTES
+    for (let i = 0; i < prefix.length; i++) chunk[pos++] = prefix[i]!
+    stream.sendWindow -= sizeBytes
+    this.#window -= sizeBytes
+    this.#directBytes += sizeBytes
+    return pos
   }
 
   writeSource(stream: Http2Stream, prefix: Uint8Array, source: MessageSource): void {

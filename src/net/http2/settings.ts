@@ -1,5 +1,6 @@
 // SETTINGS of both sides (RFC 9113, 6.5).
 
+import type { LentBytes } from '../../base/index.js'
 import { HTTP2_LIMITS } from './limits.js'
 import {
   Http2Error,
@@ -59,7 +60,7 @@ function frameOf(pairs: readonly Pair[]): Uint8Array {
 export function applySettings(
   sender: Sender,
   streams: Iterable<Http2Stream>,
-  bytes: Uint8Array,
+  bytes: LentBytes,
   start: number,
   end: number,
 ): Http2Error | undefined {

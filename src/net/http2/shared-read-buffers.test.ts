@@ -3,6 +3,7 @@ import { type AddressInfo, createServer, connect, type Socket } from 'node:net'
 import { PassThrough } from 'node:stream'
 import t, { type Test } from 'tap'
 import { until } from '#support/base.js'
+import type { LentBytes } from '../../base/index.js'
 import { SharedReadBuffers } from './shared-read-buffers.js'
 
 /** A socket accepted by a server, and the client's end of it. */
@@ -80,4 +81,33 @@ t.test('reads a stream that is not a socket of Node.js as usual', async (t) => {
   stream.end('all of it')
   await once(stream, 'end')
   t.equal(Buffer.concat(chunks).toString(), 'all of it')
+})
+
+t.test('lends each read in the same memory, and poisons it afterwards', async (t) => {
+  const { accepted, client } = await pair(t)
+  const stream = new PassThrough()
+  const readBuffers = new SharedReadBuffers()
+  const loans: LentBytes[] = []
+  const copies: Buffer[] = []
+  for (const socket of [accepted, stream as unknown as Socket]) {
+    readBuffers.lend(socket, (chunk) => {
+      loans.push(chunk)
+      copies.push(readBuffers.keep(chunk, 0, chunk.length))
+    })
+  }
+  const written = Buffer.from('three')
+  for (const [i, write] of [
+    () => client.write('one'),
+    () => client.write('two'),
+    () => stream.write(written),
+  ].entries()) {
+    write()
+    await until(() => copies.length > i)
+  }
+  t.same(copies.map(String), ['one', 'two', 'three'])
+  t.same(new Set(loans.flatMap((loan) => Array.from(loan))), new Set([0xdb]))
+  t.equal(written.toString(), 'three', 'the bytes of the writer stay')
+  // @ts-expect-error Lent bytes must not pass for bytes that may be kept.
+  const [first, second]: Uint8Array[] = loans
+  t.equal(first!.buffer, second!.buffer)
 })

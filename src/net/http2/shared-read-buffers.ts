@@ -4,7 +4,7 @@
 // fields by hand.
 
 import type { Socket } from 'node:net'
-import { poison } from '../../base/index.js'
+import { copyLent, invariant, type KeepLent, type LentBytes, poison } from '../../base/index.js'
 import { HTTP2_LIMITS } from './limits.js'
 
 /** Maximum size of one read. */
@@ -21,31 +21,52 @@ type Internals = Record<symbol, unknown> & { readonly _handle?: { useUserBuffer?
 
 /** Read buffers shared by the connections of a server. */
 export class SharedReadBuffers {
-  /** The buffer into which all sockets read. Each read is copied out of it before the next one. */
+  /** The buffer into which all sockets read. Each read overwrites the one before. */
   readonly #landing = Buffer.allocUnsafeSlow(READ_BYTES)
+  #isLent = false
   #memory = Buffer.allocUnsafeSlow(HTTP2_LIMITS.sharedBytes)
   #usedBytes = 0
 
+  /** A small copy keeps a whole block of `sharedBytes` alive. */
+  readonly keep: KeepLent = (bytes, start, end) => {
+    const copy = this.#take(end - start)
+    copyLent(bytes, start, end, copy, 0)
+    return copy
+  }
+
   /**
-   * Calls `onChunk` with everything that arrives on `socket`, starting with bytes that are already waiting. Chunks are
-   * never overwritten, but a small one keeps a whole block of `sharedBytes` alive. Pausing, resuming and all events but
-   * 'data' work as usual.
+   * Calls `onChunk` with everything that arrives on `socket`, starting with bytes that are already waiting. Pausing,
+   * resuming and all events but 'data' work as usual.
    */
+  lend(socket: Socket, onChunk: (chunk: LentBytes) => void): void {
+    this.#read(socket, onChunk, (chunk) => {
+      // Simulated sockets have only 'data' events. Their chunks belong to the writer, so tests poison a copy.
+      const loan = poison === undefined ? chunk : Buffer.copyBytesFrom(chunk)
+      onChunk(loan)
+      poison?.(loan)
+    })
+  }
+
+  /** Like `lend`, with chunks that are never overwritten. */
   listen(socket: Socket, onChunk: (chunk: Buffer) => void): void {
-    // With `readInto`, 'data' events only bring bytes that were unshifted.
-    socket.on('data', onChunk)
+    this.#read(socket, (chunk) => onChunk(this.keep(chunk, 0, chunk.length)), onChunk)
+  }
+
+  /** `onData` gets the bytes that were unshifted, and all bytes of a socket that does not support `readInto`. */
+  #read(socket: Socket, onRead: (chunk: LentBytes) => void, onData: (chunk: Buffer) => void): void {
+    socket.on('data', onData)
     readInto(socket, this.#landing, (sizeBytes, buffer) => {
-      onChunk(this.#keep(buffer, sizeBytes))
+      invariant(!this.#isLent, 'no socket is read while the read of another is being parsed')
+      this.#isLent = true
+      try {
+        onRead(buffer.subarray(0, sizeBytes))
+      } finally {
+        this.#isLent = false
+      }
+      poison?.(buffer, 0, sizeBytes)
       return true
     })
     socket.resume()
-  }
-
-  #keep(buffer: Buffer, sizeBytes: number): Buffer {
-    const chunk = this.#take(sizeBytes)
-    buffer.copy(chunk, 0, 0, sizeBytes)
-    poison?.(buffer, 0, sizeBytes)
-    return chunk
   }
 
   #take(sizeBytes: number): Buffer {

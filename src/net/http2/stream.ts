@@ -1,6 +1,6 @@
 // One request and its response on a connection.
 
-import type { PooledBytes } from '../../base/index.js'
+import type { PooledBytes, LentBytes } from '../../base/index.js'
 import { closeSource, type MessageSource, type Status, sizeOfParts } from '../../env/index.js'
 import type { PreparedField } from '../hpack/index.js'
 import { HTTP2_LIMITS } from './limits.js'
@@ -9,8 +9,8 @@ import type { SendQueue } from './send-queue.js'
 
 /** Receives the client's side of a stream, until the server ends or resets the stream. */
 export interface StreamReader {
-  /** Receives a non-empty piece of the body, `bytes[start, end)`. The bytes may be kept, but not modified. */
-  onData(bytes: Buffer, start: number, end: number): void
+  /** Receives a non-empty piece of the body, `bytes[start, end)`. */
+  readonly onData: (bytes: LentBytes, start: number, end: number) => void
   /** Called when the client has ended its side. */
   onEnd(): void
   /**
@@ -32,6 +32,14 @@ export interface StreamOwner {
   readonly commonName: string | undefined
   writeHeaders(stream: Http2Stream, fields: readonly PreparedField[], end: boolean): void
   writeBody(stream: Http2Stream, prefix: Uint8Array, bytes: Body): void
+  /** Absent on the client's side, which lends nothing. */
+  readonly tryWriteLent?: (
+    stream: Http2Stream,
+    prefix: Uint8Array,
+    bytes: LentBytes,
+    start: number,
+    end: number,
+  ) => boolean
   /** Sends lazily produced messages. Undefined on the client's side, which has none. */
   readonly sources?: SourceWriter
   endStream(stream: Http2Stream, trailers: readonly PreparedField[] | undefined): void
@@ -124,6 +132,11 @@ export class Http2Stream {
    */
   write(prefix: Uint8Array, bytes: Body): void {
     if (!this.isClosed && !this.isEnding) this.owner.writeBody(this, prefix, bytes)
+  }
+
+  /** Like `write`, if `bytes[start, end)` can be copied to the output at once. Otherwise returns false. */
+  tryWriteLent(prefix: Uint8Array, bytes: LentBytes, start: number, end: number): boolean {
+    return !this.isClosed && !this.isEnding && this.owner.tryWriteLent?.(this, prefix, bytes, start, end) === true
   }
 
   /** Like `write`, with bytes that are pulled as the client reads them. Owns `source`. */

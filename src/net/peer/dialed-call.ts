@@ -138,10 +138,10 @@ export class DialedCall<Reply> implements QueuedCall, ResponseReceiver {
     this.finish(resetStatus(code))
   }
 
-  #onMessage({ bytes, start, end }: MessageReader): void {
+  #onMessage({ message }: MessageReader): void {
     let reply: Reply
     try {
-      reply = this.#codec.decode(bytes, start, end)
+      reply = this.#codec.decode(message, 0, message.length)
     } catch (error) {
       if (!(error instanceof Error) || error.name !== 'MalformedMessage') throw error
       return this.finish({ code: Code.internal, message: 'malformed response' })

@@ -1,6 +1,6 @@
 // Wraps a stream to audit it. Each request is logged at its first response, or else when the stream ends.
 
-import { RingQueue } from '../../base/index.js'
+import { RingQueue, type LentBytes } from '../../base/index.js'
 import type { ServerCall, Caller, Status, StreamCall, StreamHandler, StreamMethod } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { OK, type AuditOutcome, deniedOutcomeOf, auditOutcomeOf, refusedWatchOutcome } from './outcome.js'
@@ -62,6 +62,11 @@ export class AuditedStream implements StreamCall<unknown> {
   send(message: unknown): boolean {
     if (this.#waiting.length > 0) this.#onResponse(message)
     return this.#call.send(message)
+  }
+
+  /** Refuses while a request waits, since the log needs its response in decoded form. */
+  trySendLent(bytes: LentBytes, start: number, end: number): boolean {
+    return this.#waiting.length === 0 && this.#call.trySendLent?.(bytes, start, end) === true
   }
 
   end(hidden?: Status): void {

@@ -1,5 +1,6 @@
 // Wrappers that services get in place of sampled calls. Each ends its spans when its call ends.
 
+import type { LentBytes } from '../../base/index.js'
 import {
   type ServerCall,
   type CallMetadata,
@@ -104,6 +105,10 @@ export class TracedUnary<Res> extends TracedCall<UnaryCall<Res>> implements Unar
 export class TracedStream<Res> extends TracedCall<StreamCall<Res>> implements StreamCall<Res> {
   send(message: Res): boolean {
     return this.call.send(message)
+  }
+
+  trySendLent(bytes: LentBytes, start: number, end: number): boolean {
+    return this.call.trySendLent?.(bytes, start, end) === true
   }
 
   get bufferedBytes(): number {

@@ -1,15 +1,13 @@
 // The result of looking up a revision.
 
 import { EMPTY_BYTES } from '../../../base/index.js'
-import { CHUNK_BYTES, type ChunkView } from './chunk.js'
+import { CHUNK_BYTES } from './chunk.js'
 
-/** Location of a KeyValue; refilled by each lookup, and valid within the turn. */
+/** Location of a KeyValue; refilled by each lookup, and valid until the next read or write. */
 export class FoundValue {
   bytes: Uint8Array = EMPTY_BYTES
   start = 0
   end = 0
-  /** The row that holds the value; undefined while it is in no row. */
-  view: ChunkView | undefined = undefined
   /**
    * Position of the revision's chunk (`RevisionLog.placeOf`), for sorting disk reads. Valid if it was not in memory.
    */
@@ -26,7 +24,6 @@ export class FoundValue {
   /** Returns the KeyValue in frozen bytes that stay valid after this turn, copying it if necessary. */
   keep(): Uint8Array {
     const { bytes, start, end } = this
-    if (this.view === undefined) return bytes
     if (this.isLarge) return bytes.subarray(start, end)
     const kv = Buffer.allocUnsafe(end - start)
     kv.set(bytes.subarray(start, end))

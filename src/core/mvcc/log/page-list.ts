@@ -84,7 +84,6 @@ export class PagedListReadAhead {
       if (mains[i] !== main || subs[i] !== sub) continue
       this.#pos = i + 1
       this.#missed = 0
-      found.view = undefined
       found.bytes = this.#values
       found.start = this.#starts[i]!
       found.end = offsets[i + 1]!

@@ -129,22 +129,31 @@ export class RevisionLog {
   // Writing
 
   /**
-   * Allocates memory for the KeyValue of the next put. One above `CHUNK_BYTES` is placed directly in a new row, which
-   * saves copying it.
+   * Lends memory for the KeyValue of the next put, until its `append`. One above `CHUNK_BYTES` is placed directly in a
+   * new row, which saves copying it.
    */
   readonly takeKeyValue = (sizeBytes: number): Buffer => {
-    if (sizeBytes <= CHUNK_BYTES) return Buffer.allocUnsafe(sizeBytes)
+    if (sizeBytes <= CHUNK_BYTES) {
+      this.#makeRoom(sizeBytes)
+      return this.#tail.allocate(sizeBytes)
+    }
     this.#loneRow = Buffer.allocUnsafeSlow(SINGLE_PUT_HEADER_BYTES + sizeBytes)
     return this.#loneRow.subarray(SINGLE_PUT_HEADER_BYTES)
   }
 
-  /** Adds a revision after all others; `kv` is its KeyValue in stored form, frozen. */
+  /** Adds a revision after all others; `kv` is its KeyValue in stored form: frozen, or from `takeKeyValue`. */
   append(main: number, sub: number, tombstone: boolean, kv: Uint8Array): void {
     if (this.#loneRow !== undefined) return this.#appendLone(main, sub, this.#loneRow)
-    // Pack the tail just before it outgrows one chunk. That spreads the work of a batch, and frees many small objects.
-    // Packing later would leave a second row that is too small for a reusable slot (row-memory.ts).
-    if (CHUNK_HEADER_BYTES + this.#tailRowBytes() + REVISION_BYTES + kv.length > CHUNK_BYTES) this.#pack(true)
+    this.#makeRoom(kv.length)
     this.#tail.push(new TailRevision(main, sub, tombstone, kv))
+  }
+
+  /**
+   * Packs the tail just before it outgrows one chunk. That spreads the work of a batch, and frees many small objects.
+   * Packing later would leave a second row that is too small for a reusable slot (row-memory.ts).
+   */
+  #makeRoom(kvBytes: number): void {
+    if (CHUNK_HEADER_BYTES + this.#tailRowBytes() + REVISION_BYTES + kvBytes > CHUNK_BYTES) this.#pack(true)
   }
 
   #appendLone(main: number, sub: number, row: Buffer): void {
@@ -165,7 +174,7 @@ export class RevisionLog {
   #pack(isFull: boolean): void {
     if (this.#tail.length === 0) return
     let open = this.#reopenLast(isFull)
-    for (const revision of this.#tail.take()) {
+    for (const revision of this.#tail.revisions) {
       const bytes = REVISION_BYTES + revision.kv.length
       if (open !== undefined && this.#builder.rowBytes + bytes > CHUNK_BYTES) {
         this.#close(open)
@@ -178,6 +187,7 @@ export class RevisionLog {
       this.#builder.addRevision(revision.main, revision.sub, revision.tombstone, revision.kv)
     }
     if (open !== undefined) this.#close(open)
+    this.#tail.clear()
   }
 
   /**
@@ -372,8 +382,8 @@ export class RevisionLog {
   }
 
   /**
-   * Finds the KeyValue of an existing revision if it is in memory: `found.bytes[found.start, found.end)`, frozen, valid
-   * within this turn. False when its row would have to be read. `cached`: the read counts for keeping the row.
+   * Finds the KeyValue of an existing revision if it is in memory: `found.bytes[found.start, found.end)`, valid until the
+   * next read or write. False when its row would have to be read. `cached`: the read counts for keeping the row.
    * @throws CorruptStore when the row that must hold it does not.
    */
   isResident(main: number, sub: number, found: FoundValue, cached: boolean): boolean {
@@ -381,7 +391,6 @@ export class RevisionLog {
     if (first !== undefined && compareRevisions(first.main, first.sub, main, sub) <= 0) {
       const revision = this.#tail.find(main, sub)
       if (revision === undefined) throw missing(main, sub)
-      found.view = undefined
       found.bytes = revision.kv
       found.start = 0
       found.end = revision.kv.length
@@ -399,7 +408,6 @@ export class RevisionLog {
   #place(view: ChunkView, main: number, sub: number, found: FoundValue): FoundValue {
     const i = view.find(main, sub)
     if (i < 0) throw missing(main, sub)
-    found.view = view
     found.bytes = view.bytes
     found.start = view.valueStart(i)
     found.end = view.end(i)

@@ -1,12 +1,14 @@
 // The newest revisions, which are not packed into chunks yet.
 
+import { invariant, poison } from '../../../base/index.js'
 import { compareRevisions } from '../revision-key.js'
+import { CHUNK_BYTES } from './chunk.js'
 
 export class TailRevision {
   readonly main: number
   readonly sub: number
   readonly tombstone: boolean
-  /** KeyValue in its stored form; frozen. */
+  /** KeyValue in its stored form; valid until the tail is emptied. */
   readonly kv: Uint8Array
 
   constructor(main: number, sub: number, tombstone: boolean, kv: Uint8Array) {
@@ -20,6 +22,8 @@ export class TailRevision {
 export class RevisionLogTail {
   #revisions: TailRevision[] = []
   #bytes = 0
+  /** Holds the KeyValues from `allocate`. The tail is packed before it outgrows one chunk. */
+  readonly #memory = Buffer.allocUnsafeSlow(CHUNK_BYTES)
 
   get length(): number {
     return this.#revisions.length
@@ -30,8 +34,18 @@ export class RevisionLogTail {
     return this.#bytes
   }
 
+  get revisions(): readonly TailRevision[] {
+    return this.#revisions
+  }
+
   get first(): TailRevision | undefined {
     return this.#revisions[0]
+  }
+
+  /** Returns memory for the KeyValue of the next `push`. */
+  allocate(sizeBytes: number): Buffer {
+    invariant(this.#bytes + sizeBytes <= CHUNK_BYTES, 'the tail fits into one chunk')
+    return this.#memory.subarray(this.#bytes, this.#bytes + sizeBytes)
   }
 
   /** Adds a revision after all others. */
@@ -53,11 +67,10 @@ export class RevisionLogTail {
     return found !== undefined && found.main === main && found.sub === sub ? found : undefined
   }
 
-  /** Empties the tail and returns its revisions, which the caller owns. */
-  take(): readonly TailRevision[] {
-    const revisions = this.#revisions
+  /** Empties the tail, whose next KeyValues overwrite the present ones. */
+  clear(): void {
+    poison?.(this.#memory, 0, this.#bytes)
     this.#revisions = []
     this.#bytes = 0
-    return revisions
   }
 }

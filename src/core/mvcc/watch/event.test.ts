@@ -16,13 +16,13 @@ t.test('encodes like the codec of mvccpb.Event', async (t) => {
     ] as const
     for (const { kind, type, kv: current, prevKv } of cases) {
       const want = mvccpb.EventCodec.encode(Object.assign(new mvccpb.Event(), { type, kv: current, prevKv }))
-      const got = encodeEvent(kind, current, prevKv)
+      const got = encodeEvent({ kind, kv: current }, prevKv)
       t.ok(Buffer.compare(got, want) === 0, `${kind}, ${length} bytes, prev_kv ${prevKv !== undefined}`)
     }
   }
 })
 
 t.test('a put has no type field, a delete starts with it', async (t) => {
-  t.same(encodeEvent('put', bytes('ab'), undefined), Buffer.from('12026162', 'hex'))
-  t.same(encodeEvent('delete', bytes('a'), bytes('b')), Buffer.from('08011201611a0162', 'hex'))
+  t.same(encodeEvent({ kind: 'put', kv: bytes('ab') }, undefined), Buffer.from('12026162', 'hex'))
+  t.same(encodeEvent({ kind: 'delete', kv: bytes('a') }, bytes('b')), Buffer.from('08011201611a0162', 'hex'))
 })

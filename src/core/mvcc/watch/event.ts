@@ -4,8 +4,10 @@
 //                   12 len KeyValue  kv
 //                   1a len KeyValue  prev_kv; absent when there is none
 
-import { invariant, putVarint, varintSize } from '../../../base/index.js'
+import { invariant, putVarint, varintSize, type LentBytes } from '../../../base/index.js'
+import type { BufferAllocator } from '../../../env/index.js'
 import { createRevisionOf } from '../../../proto/index.js'
+import { kvBytesOf, NewPut } from '../change.js'
 import type { RetainedHistory } from './retained-history.js'
 import { type Change, COLD } from './source.js'
 
@@ -14,29 +16,32 @@ const TYPE_DELETE = 1
 const TAG_KV = 0x12
 const TAG_PREV_KV = 0x1a
 
-/**
- * Builds an encoded mvccpb.Event from encoded KeyValues. Small events are allocated from Node.js's Buffer pool. Set
- * `isKept` for an event that may live long: it then gets its own memory, because it would otherwise keep a whole slab
- * of the pool alive, which no limit counts.
- */
+/** Memory for an event that is soon dropped. A small one comes from Node.js's Buffer pool. */
+export const briefEventMemory: BufferAllocator = (sizeBytes) => Buffer.allocUnsafe(sizeBytes)
+/** Memory for an event that may live long. In the pool, it would keep a whole slab alive, which no limit counts. */
+export const keptEventMemory: BufferAllocator = (sizeBytes) => new Uint8Array(sizeBytes)
+
+/** Builds the encoded mvccpb.Event of a change. */
 export const encodeEvent = (
-  kind: 'put' | 'delete',
-  kv: Uint8Array,
-  prevKv: Uint8Array | undefined,
-  isKept = false,
+  change: Pick<Change, 'kind' | 'kv'>,
+  prevKv: LentBytes | undefined,
+  allocate = briefEventMemory,
 ): Uint8Array => {
+  const { kind } = change
+  const kvBytes = kvBytesOf(change)
   const prevSize = prevKv === undefined ? 0 : 1 + varintSize(prevKv.length) + prevKv.length
-  const sizeBytes = (kind === 'delete' ? 2 : 0) + 1 + varintSize(kv.length) + kv.length + prevSize
-  const bytes = isKept ? new Uint8Array(sizeBytes) : Buffer.allocUnsafe(sizeBytes)
+  const sizeBytes = (kind === 'delete' ? 2 : 0) + 1 + varintSize(kvBytes) + kvBytes + prevSize
+  const bytes = allocate(sizeBytes)
   let at = 0
   if (kind === 'delete') {
     bytes[at++] = TAG_TYPE
     bytes[at++] = TYPE_DELETE
   }
   bytes[at++] = TAG_KV
-  at = putVarint(bytes, at, kv.length)
-  bytes.set(kv, at)
-  at += kv.length
+  at = putVarint(bytes, at, kvBytes)
+  if (change instanceof NewPut) change.putKv(bytes, at)
+  else bytes.set(change.kv, at)
+  at += kvBytes
   if (prevKv !== undefined) {
     bytes[at++] = TAG_PREV_KV
     at = putVarint(bytes, at, prevKv.length)
@@ -48,14 +53,12 @@ export const encodeEvent = (
 /** One change with its encoded forms, which are created on demand. */
 export class SharedEvent {
   readonly change: Change
-  readonly #isKept: boolean
+  readonly #allocate: BufferAllocator
   #plain: Uint8Array | undefined = undefined
   #withPrev: Uint8Array | undefined = undefined
-  #plainList: Uint8Array[] | undefined = undefined
-  #withPrevList: Uint8Array[] | undefined = undefined
 
-  constructor(change: Change, isKept = false) {
-    this.#isKept = isKept
+  constructor(change: Change, allocate: BufferAllocator) {
+    this.#allocate = allocate
     this.change = change
   }
 
@@ -76,10 +79,11 @@ export class SharedEvent {
     return true
   }
 
-  setPrevious(previous: Uint8Array | undefined): void {
-    const { kind, kv } = this.change
+  setPrevious(previous: LentBytes | undefined): void {
     this.#withPrev =
-      previous === undefined || this.#isCreation() ? this.#encodePlain() : encodeEvent(kind, kv, previous, this.#isKept)
+      previous === undefined || this.#isCreation()
+        ? this.#encodePlain()
+        : encodeEvent(this.change, previous, this.#allocate)
   }
 
   /** Returns the encoded event, which must not be modified. With `prevKv`, load or set the previous value first. */
@@ -89,14 +93,8 @@ export class SharedEvent {
     return this.#withPrev
   }
 
-  /** Returns an array with only this event. All its watchers share that array, so it must not be modified. */
-  list(prevKv: boolean): Uint8Array[] {
-    if (prevKv) return (this.#withPrevList ??= [this.bytes(true)])
-    return (this.#plainList ??= [this.bytes(false)])
-  }
-
   #encodePlain(): Uint8Array {
-    return (this.#plain ??= encodeEvent(this.change.kind, this.change.kv, undefined, this.#isKept))
+    return (this.#plain ??= encodeEvent(this.change, undefined, this.#allocate))
   }
 
   /**
@@ -104,7 +102,8 @@ export class SharedEvent {
    * deleted the key before.
    */
   #isCreation(): boolean {
-    const { kind, main, kv } = this.change
-    return kind === 'put' && createRevisionOf(kv) === main
+    const { change } = this
+    if (change.kind === 'delete') return false
+    return (change instanceof NewPut ? change.create : createRevisionOf(change.kv)) === change.main
   }
 }

@@ -13,9 +13,11 @@
 // Rejected: moving all synced watchers to the catch-up for a huge revision. It would be read once per 512 watchers.
 
 import type { Steps, Scheduler, TaskQueue } from '../../../env/index.js'
+import { kvBytesOf } from '../change.js'
 import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './cost.js'
-import { SharedEvent } from './event.js'
+import type { SharedEvent } from './event.js'
 import { HistoryScan } from './history-scan.js'
+import { LiveEvent, liveEventMemory } from './live-event.js'
 import type { RegistryOptions, WatcherRegistry } from './registry.js'
 import type { HistoryHold } from './retained-history.js'
 import { SharedResponses } from './shared-responses.js'
@@ -72,12 +74,12 @@ class Round {
     return UNITS_PER_EVENT
   }
 
-  onOffered({ main, kv }: Change): void {
-    const sizeBytes = this.#entries === 0 ? 0 : EVENT_BYTES + kv.length + this.#entries * ENTRY_BYTES
+  onOffered(change: Change): void {
+    const sizeBytes = this.#entries === 0 ? 0 : EVENT_BYTES + kvBytesOf(change) + this.#entries * ENTRY_BYTES
     this.#entries = 0
     this.sizeBytes += sizeBytes
     this.#registry.backlog.bytes += sizeBytes
-    if (this.sizeBytes >= ROUND_BYTES) this.scan.to = Math.min(this.scan.to, main)
+    if (this.sizeBytes >= ROUND_BYTES) this.scan.to = Math.min(this.scan.to, change.main)
   }
 }
 
@@ -95,6 +97,8 @@ export class FanOut {
   readonly #tasks: TaskQueue
   readonly #registry: WatcherRegistry
   readonly #found: Set<Watcher>[] = []
+  /** Memory for the next `LiveEvent`; undefined before the first, and while one uses it. */
+  #eventMemory: Uint8Array | undefined
   #isInRounds = false
   /** Keeps a compaction from removing the revisions that are not sent yet. */
   #hold: HistoryHold | undefined
@@ -134,10 +138,19 @@ export class FanOut {
   #sendOne(change: Change): boolean {
     const found = this.#registry.synced.matching(change.key, this.#found)
     if (found.length === 0) return true
+    const memory = this.#eventMemory ?? liveEventMemory()
+    this.#eventMemory = undefined
+    const event = new LiveEvent(change, this.#registry.headerAt(change.main), memory)
+    const isSent = this.#sendLive(change, event, found)
+    event.end()
+    this.#eventMemory = memory
+    return isSent
+  }
+
+  #sendLive(change: Change, event: LiveEvent, found: readonly Set<Watcher>[]): boolean {
     const registry = this.#registry
     const revision = change.main
-    const event = new SharedEvent(change)
-    const header = registry.headerAt(revision)
+    const { header } = event
     const responses = new SharedResponses(header)
     const { stepUnits } = registry.limits
     let deadlineMs: number | undefined
@@ -152,13 +165,14 @@ export class FanOut {
         if (!wantsChange(watcher, change)) continue
         if (watcher.stream.full) registry.fallBehind(watcher, revision)
         else if (watcher.prevKv && !event.loadPrevious(registry.history)) registry.delay(watcher, revision)
-        else if (!watcher.stream.claim(watcher, event.bytes(watcher.prevKv).length)) registry.delay(watcher, revision)
+        else if (!watcher.stream.claim(watcher, event.sizeBytes(watcher.prevKv))) registry.delay(watcher, revision)
         else {
-          const events = event.list(watcher.prevKv)
-          cost += events[0]!.length * UNITS_PER_BYTE
+          const { stream, prevKv } = watcher
+          cost += event.sizeBytes(prevKv) * UNITS_PER_BYTE
           watcher.nextRevision = revision + 1
-          if (watcher.fragment) watcher.stream.sendEvents(watcher, header, events)
-          else watcher.stream.sendShared(watcher, responses.get(watcher, events))
+          if (watcher.fragment) stream.sendEvents(watcher, header, event.list(prevKv))
+          else if (!stream.trySendLive(watcher, event))
+            stream.sendShared(watcher, responses.get(watcher, event.list(prevKv)))
         }
       }
     }

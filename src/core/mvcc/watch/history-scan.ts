@@ -4,8 +4,9 @@
 
 import type { Key } from '../../../base/index.js'
 import type { Steps } from '../../../env/index.js'
+import { kvBytesOf } from '../change.js'
 import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './cost.js'
-import { SharedEvent } from './event.js'
+import { briefEventMemory, keptEventMemory, SharedEvent } from './event.js'
 import type { WatchRegistryView } from './watch-registry-view.js'
 import type { Change, HistoryReader } from './source.js'
 import { type WatchEventFilter, wantsChange, type WatcherGroup } from './watcher.js'
@@ -96,7 +97,7 @@ export class HistoryScan<R extends WatchEventFilter> {
       }
       const { change } = event
       this.position = change.main
-      const readUnits = 1 + change.kv.length * UNITS_PER_BYTE
+      const readUnits = 1 + kvBytesOf(change) * UNITS_PER_BYTE
       let units = readUnits
       for (const receivers of this.#group.matching(change.key, found)) {
         const rangeUnits = collector.takeRange?.(receivers, event) ?? UNITS_PER_EVENT
@@ -153,5 +154,7 @@ export class HistoryScan<R extends WatchEventFilter> {
   }
 }
 
-const sliceOf = <R>(changes: readonly Change[], { encodesLater, copiesEvents }: Collector<R>): SharedEvent[] =>
-  changes.map((change) => new SharedEvent(change, encodesLater !== true && copiesEvents !== true)).reverse()
+const sliceOf = <R>(changes: readonly Change[], { encodesLater, copiesEvents }: Collector<R>): SharedEvent[] => {
+  const allocate = encodesLater === true || copiesEvents === true ? briefEventMemory : keptEventMemory
+  return changes.map((change) => new SharedEvent(change, allocate)).reverse()
+}

@@ -1,6 +1,6 @@
 // The interface between watch hub and store. The store implements it; the hub uses nothing else of it.
 
-import type { Key } from '../../../base/index.js'
+import type { Key, LentBytes } from '../../../base/index.js'
 import type { PinHolder } from '../read/read-pins.js'
 
 /** One change of one key. Many watchers share the object and its bytes, so neither may be modified. */
@@ -35,7 +35,7 @@ export interface WatchSource {
    * Returns the key's encoded mvccpb.KeyValue from before the change's revision, valid until the next read. Returns
    * undefined if the key did not exist, and `COLD` if `fetchPrevious` is needed.
    */
-  tryPrevious(change: ChangedKey): Uint8Array | undefined | typeof COLD
+  tryPrevious(change: ChangedKey): LentBytes | undefined | typeof COLD
   /**
    * Like `tryPrevious`, but waits for the disk. It may return results for only the first few `changes`, but at least
    * for one. They stay valid, and must not be modified.

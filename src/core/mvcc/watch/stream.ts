@@ -7,12 +7,13 @@ import { type WatchMemoryWaiter, THROTTLED_RESPONSE_BYTES, type WatchMemory } fr
 import { UNITS_PER_EVENT } from './cost.js'
 import { CANCEL_REASON, validateWatchCreate, goErrorText, type WatchPermission, type WatchRecheck } from './create.js'
 import { emptyWatchResponseSize, splitEvents } from './fragments.js'
+import type { LentResponseSink, LiveEvent } from './live-event.js'
 import { type SharedWatchResponse, createdRevision, etcdserverpb } from '../../../proto/index.js'
 import type { WatchRegistryView } from './watch-registry-view.js'
 import { type EventStream, Watcher, WatcherState } from './watcher.js'
 
 /** Receiver of a stream's responses. */
-export interface WatchSink {
+export interface WatchSink extends LentResponseSink {
   /** The Watch call and its latest user, which tell who the client is. */
   readonly owner?: { readonly call: ServerCall; readonly caller: Caller }
   /**
@@ -410,6 +411,18 @@ export class HubStream implements WatchMemoryWaiter, EventStream {
     watcher.gotEvents = true
     this.#host.eventsSent += response.events.length
     this.#send(response)
+  }
+
+  /** Like `sendShared`, without a copy of the event. Returns false if the sink needs one; nothing was sent then. */
+  trySendLive(watcher: Watcher, event: LiveEvent): boolean {
+    invariant(watcher.state !== WatcherState.closed, 'events only go to an open watcher')
+    if (!this.confirm(watcher) || this.#closed) return true
+    if (!event.lend(this.sink, watcher)) return false
+    watcher.gotEvents = true
+    this.#host.eventsSent++
+    this.#headerRevision = Math.max(this.#headerRevision, event.header.revision)
+    this.#countHeld()
+    return true
   }
 
   /** Sends a response with `count` events of a large revision. The stream must be open. */

@@ -4,6 +4,7 @@ import { type Key, TextMap } from '../../../base/index.js'
 import { type SharedWatchResponse, etcdserverpb } from '../../../proto/index.js'
 import { IntervalSets, type RangeEnd } from './interval-sets.js'
 import type { HistoryHold } from './retained-history.js'
+import type { LiveEvent } from './live-event.js'
 import { responseCacheSlot } from './shared-responses.js'
 import type { Change } from './source.js'
 
@@ -47,6 +48,7 @@ export interface EventStream {
   confirm(watcher: Watcher): boolean
   sendEvents(watcher: Watcher, header: etcdserverpb.ResponseHeader, events: Uint8Array[]): void
   sendShared(watcher: Watcher, response: SharedWatchResponse): void
+  trySendLive(watcher: Watcher, event: LiveEvent): boolean
   sendLarge(watcher: Watcher, response: etcdserverpb.WatchResponse, count: number): void
   sendCompacted(watcher: Watcher, compactRevision: number): void
 }

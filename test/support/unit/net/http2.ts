@@ -205,7 +205,7 @@ export async function serveBare(clock: Clock, concurrentStreamsMax = 100): Promi
       streams.push(stream)
       events.push(`${stream.id} request ${path}`)
       stream.reader = {
-        onData: (_bytes: Buffer, start: number, end: number) => events.push(`${stream.id} data ${end - start}`),
+        onData: (_bytes, start, end) => events.push(`${stream.id} data ${end - start}`),
         onEnd: () => {
           events.push(`${stream.id} end`)
           if (path === '/' || path === '/trailers') respond(stream, 44, path === '/trailers')
