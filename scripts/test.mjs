@@ -144,7 +144,7 @@ async function runBatch(files) {
     timeoutMs,
     isBackground: files.every(isBackground),
     node: files.every(isComputing) ? computingNode : undefined,
-    env: { TEST_EXECUTABLE: executable },
+    env: { TEST_EXECUTABLE: executable, TEST_POISON_MEMORY: '1' },
   })
   for (const file of files) {
     report.add(await runner.run(file, { isShared: isShared(file) }))

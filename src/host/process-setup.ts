@@ -3,7 +3,7 @@
 import { createRequire } from 'node:module'
 import { basename } from 'node:path'
 import { isatty } from 'node:tty'
-import { embeddedFiles } from '../base/index.js'
+import { embeddedFiles, startPoisoning } from '../base/index.js'
 import type { Logger } from '../env/index.js'
 import { cgroupLimit } from './cgroup.js'
 import { setThreadName, wasSignalActionSet } from './libc.js'
@@ -24,6 +24,7 @@ export function setUpProcess(name = invokedName()): void {
   if (!setThreadName(name) && process.platform === 'linux') process.title = name
   if (wasStartedWithoutHangUp()) process.on('SIGHUP', () => undefined)
   closeUnaskedDebugger()
+  if (process.env['TEST_POISON_MEMORY'] === '1') startPoisoning()
 }
 
 /**
