@@ -1,4 +1,4 @@
-// Runs one instance. Without any variable it is alone on this machine; README.md shows three.
+// Runs one instance. With NODE_ENV=development it needs no other variable, and is alone; README.md shows three.
 import { once } from 'node:events'
 import { hostname } from 'node:os'
 import { startMember } from 'quorate'
@@ -19,7 +19,9 @@ const member = await startMember({
   signal: stop.signal,
 }).catch((error) => {
   if (stop.signal.aborted) process.exit(0)
-  throw error
+  // PM2 would keep a worker that only throws here.
+  console.error(error)
+  process.exit(1)
 })
 // If the member has stopped for good, fail, so that Docker or Kubernetes starts this instance again.
 member.signal.addEventListener('abort', () => {

@@ -27,6 +27,8 @@ export interface ClientEnvironment {
   readonly prefersFirst?: boolean
   /** Ignores `HTTPS_PROXY`. */
   readonly isDirect?: boolean
+  /** Receives a function that replaces the endpoints by one IP address, and the signal of the client's end. */
+  readonly follow?: ((moveTo: (endpoint: string) => void, closed: AbortSignal) => void) | undefined
 }
 
 /**
@@ -53,6 +55,7 @@ export async function connectWith(env: ClientEnvironment, options: ConnectOption
     onEvent,
     onCall,
   })
+  env.follow?.((endpoint) => channel.servers.replace({ given: [linkTo(endpoint)] }), channel.closed)
   const client = new LinkedClient(channel)
   const untilMs = env.clock.monotonicMs() + timeoutMs
   try {

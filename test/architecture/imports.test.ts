@@ -114,6 +114,7 @@ const OTHER_ENTRY_POINTS: ReadonlySet<string> = new Set([
   'server/embed/flag-options.js',
   'server/embed/options.js',
   'server/supervisor/directory.js',
+  'server/supervisor/free-ports.js',
   'server/supervisor/messages.js',
   'net/http-client.js',
   'backup/archive/s3/index.js',

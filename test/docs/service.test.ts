@@ -2,7 +2,7 @@
 // `startMember`. Only addresses and directories are replaced.
 //
 // Needs: etcdctl 3.7
-import { mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
 import t from 'tap'
 import { startMember } from '#src/index.js'
@@ -26,7 +26,8 @@ const FILES = {
 const tools = example('docs/node/service.md', '. "$DATA_DIR')
 const backup = example('docs/node/service.md', 'quorate backup run')
 const remove = example('docs/node/service.md', 'quorate member remove')
-const readme = example('README.md', 'import { startMember }')
+const readme = example('README.md', 'import { homedir }')
+const serviceTest = example('docs/node/service.md', 'import assert')
 
 const CLUSTER_SECRET = '0123456789abcdef'.repeat(4)
 const CLEAN_EXIT = { code: 0, signal: null }
@@ -51,6 +52,7 @@ const printed = (word: string, ...children: readonly Child[]): string[] =>
 t.test('three instances with a member, and one without', { skip: missing('etcdctl 3.7') }, async (t) => {
   const workbench = new Workbench(t)
   const cwd = project(workbench)
+  const disks = workbench.directory()
   const peers = [await freeAddress(), await freeAddress(), await freeAddress()]
   const PATH = [join(cwd, 'node_modules/.bin'), dirname(findTool('etcdctl')!), process.env['PATH']].join(delimiter)
   const env = (i: number) => ({
@@ -59,7 +61,7 @@ t.test('three instances with a member, and one without', { skip: missing('etcdct
     CLUSTER_SECRET,
     PEERS: peers.join(),
     ADDRESS: peers[i] ?? '',
-    DATA_DIR: join(cwd, `data-${i}`),
+    DATA_DIR: join(disks, `data-${i}`),
   })
   const all = [0, 1, 2, 3].map((i) => workbench.spawn(process.execPath, ['app.js'], { cwd, env: env(i) }))
   // The member of a killed program would still write while its directory is removed.
@@ -105,9 +107,9 @@ t.test('three instances with a member, and one without', { skip: missing('etcdct
   }
 })
 
-t.test('a single instance needs neither peers nor a secret', async (t) => {
+t.test('in development, a single instance needs neither peers nor a secret', async (t) => {
   const workbench = new Workbench(t)
-  const env = { ...cleanEnvironment(), ADDRESS: await freeAddress() }
+  const env = { ...cleanEnvironment(), NODE_ENV: 'development' }
   const app = workbench.spawn(process.execPath, ['app.js'], { cwd: project(workbench), env })
   await waitFor('invoice', () => app.stdout.includes('invoice 1\n'), { detail: () => app.stderr })
   t.same(await app.terminate(), CLEAN_EXIT, app.stderr)
@@ -124,7 +126,7 @@ t.test('the cron job starts a run whose key was written, although the response w
   },
 }`
   writeFileSync(join(cwd, 'member.js'), FILES['member.js'].replace('export const { client } = member', loseResponses))
-  const env = { ...cleanEnvironment(), ADDRESS: await freeAddress() }
+  const env = { ...cleanEnvironment(), NODE_ENV: 'development' }
   const app = workbench.spawn(process.execPath, ['stop.js'], { cwd, env })
   await waitFor('a run', () => printed('report', app).length > 0, { detail: () => app.stderr })
   t.same(await app.terminate(), CLEAN_EXIT, app.stderr)
@@ -148,7 +150,7 @@ t.test('after all disks are lost, the service continues from its backup', async 
     CLUSTER_SECRET,
     PEERS: address,
     ADDRESS: address,
-    DATA_DIR: join(cwd, 'data'),
+    DATA_DIR: join(workbench.directory(), 'data'),
   }
   const start = async (): Promise<Child> => {
     const app = workbench.spawn(process.execPath, ['app.js'], { cwd, env })
@@ -189,14 +191,24 @@ t.test('after all disks are lost, the service continues from its backup', async 
   t.same(await restored.terminate(), CLEAN_EXIT, restored.stderr)
 })
 
+t.test("the guide's test passes", async (t) => {
+  const workbench = new Workbench(t)
+  const cwd = project(workbench)
+  writeFileSync(join(cwd, 'invoice.test.js'), serviceTest)
+  const runner = workbench.spawn(process.execPath, ['--test', 'invoice.test.js'], { cwd, env: cleanEnvironment() })
+  t.same(await runner.exited, CLEAN_EXIT, runner.stdout)
+  t.match(runner.stdout, /pass 1\n/)
+})
+
 t.test("the README's lines elect a leader", async (t) => {
   const workbench = new Workbench(t)
   const cwd = project(workbench)
-  const text = readme.replace("'data'", `$&, address: '${await freeAddress()}'`)
+  const HOME = workbench.directory()
   const close = "process.once('SIGTERM', () => member.close())\n"
-  writeFileSync(join(cwd, 'readme.js'), close + text)
-  const app = workbench.spawn(process.execPath, ['readme.js'], { cwd, env: cleanEnvironment() })
+  writeFileSync(join(cwd, 'readme.js'), close + readme)
+  const app = workbench.spawn(process.execPath, ['readme.js'], { cwd, env: { ...cleanEnvironment(), HOME } })
   await waitFor('output', () => app.stdout.includes('\n'), { detail: () => app.stderr })
   t.equal(app.stdout, 'this worker leads\n')
+  t.ok(existsSync(join(HOME, 'billing-data/quorate')), 'its data is outside the project')
   t.same(await app.terminate(), CLEAN_EXIT, app.stderr)
 })

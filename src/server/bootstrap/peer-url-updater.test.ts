@@ -12,6 +12,7 @@ import {
 } from './peer-url-updater.js'
 
 const [OLD, NEW, ASIDE] = ['http://old:2380', 'http://new:2380', 'http://new:02380']
+const LOCAL = 'https://127.0.0.1:2380'
 const link = (dialedAt: string | undefined, isEtcd = false): LinkReport => ({
   id: 2n as never,
   isEtcd,
@@ -45,6 +46,9 @@ t.test('decides by who is reached where', async (t) => {
       'wait',
     ],
     ['a proxy leads to it', { atListed: ['self'] }, 'keep'],
+    ['it began alone on loopback', { listed: [LOCAL], atListed: ['self'] }, NEW],
+    ['the others reach it on loopback', { listed: [LOCAL], atListed: ['self'], links: [link(LOCAL)] }, 'keep'],
+    ['it stays on loopback', { listed: [LOCAL], advertised: ['http://localhost:1'], atListed: ['self'] }, 'keep'],
     ['NAT lets one member through', { links: [link(NEW), link(OLD)] }, 'keep'],
     ['etcd or an older release reaches it', { links: [link(NEW), link('', true)] }, 'keep'],
     ['the others reach neither URL', { links: [link(undefined)] }, 'wait'],

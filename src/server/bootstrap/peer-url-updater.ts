@@ -56,8 +56,10 @@ export function decidePeerUrlUpdate({
   }
   const dialed = links.flatMap(({ dialedAt }) => dialedAt ?? [])
   const isAside = isSame(listed, advertised.map(respelled))
+  // A member that began alone on loopback still reaches itself there, but those that join from other machines cannot.
+  const reachesItself = atListed.includes('self') && !(listed.every(isLoopback) && !advertised.some(isLoopback))
   // Count the peers' connections too: behind a proxy or NAT, they may reach a URL that the member itself cannot.
-  const isListedReached = atListed.includes('self') || dialed.some((url) => url === '' || listed.includes(url))
+  const isListedReached = reachesItself || dialed.some((url) => url === '' || listed.includes(url))
   if (isListedReached && !isAside) return { kind: 'keep' }
   if (atListed.includes('etcd'))
     return { kind: 'wait', why: `an etcd member answers at ${old}, and may be this member` }
@@ -73,6 +75,8 @@ export function decidePeerUrlUpdate({
   if (atListed.includes('member')) return { kind: 'update', urls: advertised.map(respelled) }
   return { kind: 'wait', why: `the member list has ${own} for another member` }
 }
+
+const isLoopback = (url: string): boolean => /^https?:\/\/(?:localhost|127\.[\d.]+|\[::1\]):/.test(url)
 
 /** Returns another text for the same TCP address: its port with a leading zero. */
 const respelled = (url: string): string => url.replace(/(?<=^https?:.*:)\d+$/, '0$&')

@@ -34,18 +34,20 @@ type NestLogger = Readonly<Record<'log' | 'warn' | 'error', (...args: never[]) =
 
 export interface MemberOptions extends Omit<FlagOptions, DerivedFlag> {
   /**
-   * Directory that outlasts restarts. The member keeps its files in the subdirectory `quorate`. Calls with the
-   * same directory share one member, in one process or in many.
+   * Directory that outlasts restarts and deployments, so not one inside the program's. The member keeps its files in
+   * the subdirectory `quorate`. Calls with the same directory share one member, in one process or in many.
    */
   readonly dataDir?: string | undefined
   /**
    * This instance's entry in `peers`: a host, or `host:port`. The port, by default 2379, is for clients, and port + 1
-   * for peer traffic. An instance with `peers` but no address runs no member, and is only a client.
+   * for peer traffic. An instance with `peers` but no address runs no member, and is only a client. Without both,
+   * the member chooses free ports.
    */
   readonly address?: string | undefined
   /**
    * Addresses of all instances that run a member, as an array or separated by commas. Without it, the member is alone
-   * and listens only on loopback, for the workers of one machine.
+   * and listens only on loopback, for the workers of one machine. `peers: undefined` is refused, unless `NODE_ENV` is
+   * `development` or `test`.
    */
   readonly peers?: string | readonly string[] | undefined
   /**

@@ -1,4 +1,4 @@
-import { chmodSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { chmodSync, cpSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { forSeeds, seedsToRun } from '#support/base.js'
@@ -25,12 +25,16 @@ function prepared(t: Test, setup: MemberSetup): MemberDirectory {
 t.test('a member is shared if its store and address are the same, and a secret fits', async (t) => {
   const directory = prepared(t, await setupOf([OLD, NEW], { settings: { logLevel: 'info' } }))
   for (const [setup, expected] of [
-    [setupOf([OLD, NEW], { settings: { logLevel: 'info' } }), { differences: [] }],
-    [setupOf([NEW], { settings: { maxTxnOps: '1' } }), { differences: ['logLevel', 'maxTxnOps', 'secret'] }],
-    [setupOf([OTHER], { hasSecret: false }), { differences: ['logLevel'] }],
+    [setupOf([OLD, NEW], { settings: { logLevel: 'info' } }), { differences: [], port: 2379 }],
+    [
+      setupOf([NEW], { settings: { maxTxnOps: '1' } }),
+      { differences: ['logLevel', 'maxTxnOps', 'secret'], port: 2379 },
+    ],
+    [setupOf([OTHER], { hasSecret: false }), { differences: ['logLevel'], port: 2379 }],
     [setupOf([OTHER]), 'other member'],
     [setupOf([OLD], {}, 'b'), 'other member'],
     [setupOf([OLD], { endpoint: 'https://127.0.0.1:237' }), 'other member'],
+    [setupOf([OLD, NEW], { endpoint: undefined }), { differences: ['logLevel'], port: 2379 }],
     [setupOf([OLD], { settings: CLUSTER }), 'other store'],
   ] as const)
     t.strictSame(directory.fit(directory.describe(), await setup), expected)
@@ -41,9 +45,43 @@ t.test('without settings, as 0.10.0 leaves it, the directory of a cluster tells 
   const directory = prepared(t, single)
   rmSync(join(directory.path, 'settings'))
   const fits = () => [single, member].map((setup) => directory.fit(directory.describe(), setup))
-  t.strictSame(fits(), [{ differences: [] }, 'other store'])
+  t.strictSame(fits(), [{ differences: [], port: 2379 }, 'other store'])
   mkdirSync(directory.cluster)
-  t.strictSame(fits(), ['other store', { differences: [] }])
+  t.strictSame(fits(), ['other store', { differences: [], port: 2379 }])
+})
+
+t.test("a worker of a copied directory does not use the original's port", async (t) => {
+  const setup = await setupOf([OLD])
+  const copy = new MemberDirectory(temporaryDirectory(t))
+  cpSync(prepared(t, setup).path, copy.path, { recursive: true })
+  const fit = () => copy.fit(copy.describe(), { ...setup, endpoint: undefined })
+  t.equal(fit(), 'other member')
+  copy.prepare({ ...setup, endpoint: 'https://127.0.0.1:61000' })
+  t.strictSame(fit(), { differences: [], port: 61_000 })
+})
+
+t.test('the keys of a single member come along after a crash at any step, but never outdated ones', async (t) => {
+  const directory = prepared(t, await setupOf([OLD]))
+  const own = { peers: 'a' }
+  const record = (store: string): string => join(store, 'member/cluster.json')
+  const createSingle = (): void => {
+    mkdirSync(join(directory.single, 'member'), { recursive: true })
+    writeFileSync(record(directory.single), 'single')
+  }
+  t.notOk(directory.bringsKeys(CLUSTER), 'there are none')
+  createSingle()
+  t.ok(directory.bringsKeys(own), 'also after the first rename')
+  mkdirSync(join(directory.cluster, 'member'), { recursive: true })
+  t.ok(directory.bringsKeys(own), 'before it')
+  directory.bringKeys()
+  t.equal(readFileSync(record(directory.cluster), 'utf8'), 'single')
+  t.same([directory.bringsKeys(own), directory.bringsKeys(CLUSTER)], [false, false], 'after the second')
+
+  // 0.11.0 has left the single store behind, and the member is now to heal from an empty directory.
+  createSingle()
+  directory.prepare(await setupOf([OLD], { settings: CLUSTER }))
+  rmSync(directory.cluster, { recursive: true })
+  t.same([directory.bringsKeys(own), directory.bringsKeys(CLUSTER)], [false, false])
 })
 
 t.test('certificates stay until the secrets or the host change', async (t) => {
@@ -86,6 +124,9 @@ t.test('files that a crash has cut or mixed cause no exception, and are written 
     directory.prepare(setup)
     t.same(directory.certificates(), setup.certificates, name)
     t.ok(areUsable(directory.certificates(), setup.certificates, true))
-    t.strictSame([directory.fit(directory.describe(), setup), directory.holder], [{ differences: [] }, process.pid])
+    t.strictSame(
+      [directory.fit(directory.describe(), setup), directory.holder],
+      [{ differences: [], port: 2379 }, process.pid],
+    )
   })
 })

@@ -3,7 +3,7 @@
 //   DATA_DIR/quorate/lock            held by the process that runs the member; all other files change only under it
 //   DATA_DIR/quorate/cluster/        the server's data directory; `single/` without `peers`
 //   DATA_DIR/quorate/tls/            certificates and keys
-//   DATA_DIR/quorate/tools.sh        variables for etcdctl and quorate's commands
+//   DATA_DIR/quorate/tools.sh        variables for etcdctl and quorate's commands; the record of the port
 //   DATA_DIR/quorate/settings        the options of the member, as JSON; missing after 0.10.0, or if the disk was full
 //   DATA_DIR/quorate/pid             the process that has last taken the lock; may be missing too
 //   DATA_DIR/quorate/removed         empty; its time is that of the member's last removal from its cluster
@@ -15,6 +15,7 @@ import { renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { parseEnv } from 'node:util'
 import { isDiskFull } from '../../env/index.js'
+import { OptionRefused } from '../embed/api.js'
 import { type Certificates, areUsable, identityOf } from './certificates.js'
 import type { MemberSetup, Settings } from './messages.js'
 
@@ -24,7 +25,7 @@ type Pem = 'ca' | 'client' | 'client-key' | 'server' | 'server-key'
 export type Description = Readonly<Record<'settings' | 'tools' | 'ca' | 'server', string>>
 
 /** How the member of a directory relates to a setup. */
-export type Fit = { readonly differences: readonly string[] } | 'other store' | 'other member'
+export type Fit = { readonly differences: readonly string[]; readonly port: number } | 'other store' | 'other member'
 
 export class MemberDirectory {
   readonly path: string
@@ -53,8 +54,47 @@ export class MemberDirectory {
 
   /** Whether its member has a log, or has seen its cluster. One that only waited for its peers has neither. */
   get hasBeenInCluster(): boolean {
-    const [record, log] = [join(this.cluster, 'member/cluster.json'), join(this.cluster, 'member/wal')]
-    return existsSync(record) || (existsSync(log) && readdirSync(log).some((name) => name.endsWith('.wal')))
+    return hasBegun(this.cluster)
+  }
+
+  get hasStore(): boolean {
+    return hasBegun(this.single) || this.hasBeenInCluster
+  }
+
+  /** The client port of the last start. */
+  get port(): number | undefined {
+    return portIn(read(this.#tools))
+  }
+
+  /**
+   * Tells whether a start with `settings` has to make the single store that of a cluster. Only a member that lists just
+   * itself may: if several machines brought a store each, they would be as many clusters.
+   * @throws OptionRefused if the start would leave the keys behind
+   */
+  bringsKeys({ peers }: Settings): boolean {
+    // Releases before 0.12.0 left the single store behind. It is outdated then, even if the cluster's has been deleted.
+    if (peers === undefined || this.hasBeenInCluster || this.#ranWithPeers(read(this.#settings))) return false
+    if (!hasBegun(this.single)) return false
+    if (!peers.includes(',')) return true
+    throw new OptionRefused(
+      `peers: the cluster would lack the keys in ${this.single}, and its fencing tokens would begin again. To bring ` +
+        'them, stop all workers, start this instance once with only its own address in peers, and then all with the ' +
+        'whole list. Only one instance may do that, and only before the cluster first runs. Otherwise give up these ' +
+        'keys: stop all workers, and move that directory away',
+    )
+  }
+
+  /** Makes the single store that of a cluster of one; call it under the lock. */
+  bringKeys(): void {
+    // A member that has only waited for its peers leaves a directory.
+    if (existsSync(this.cluster)) renameSync(this.cluster, `${this.cluster}.unused-${Date.now()}`)
+    renameSync(this.single, this.cluster)
+  }
+
+  #ranWithPeers(settings: string): boolean {
+    const theirs = settingsIn(settings)
+    // 0.10.0 records no settings, but never runs a single member beside the directory of a cluster.
+    return theirs === undefined ? existsSync(this.cluster) : 'peers' in theirs
   }
 
   /** ID of the process that has last taken the lock, if that still exists. It is only a hint, as IDs are reused. */
@@ -89,18 +129,20 @@ export class MemberDirectory {
   /** A setup may share a member that has the same store and address, and accepts one of its secrets. */
   fit(found: Description, { settings, endpoint, certificates, hasSecret }: MemberSetup): Fit {
     const theirs = settingsIn(found.settings)
-    // 0.10.0 records no settings, but never runs a single member beside the directory of a cluster.
-    const isInCluster = theirs === undefined ? existsSync(this.cluster) : 'peers' in theirs
-    if (isInCluster !== 'peers' in settings) return 'other store'
+    if (this.#ranWithPeers(found.settings) !== 'peers' in settings) return 'other store'
     const [running, own] = [identityOf(found.ca, found.server), identityOf(certificates.ca, certificates.server.cert)]
     // No other file has the port, and `settings` cannot take it: workers of 0.11.0 would report it as another option.
-    const { ETCDCTL_ENDPOINTS: runningAt } = parseEnv(found.tools)
-    if (running?.hosts !== own?.hosts || runningAt !== endpoint) return 'other member'
+    const port = portIn(found.tools)
+    if (running?.hosts !== own?.hosts || port === undefined) return 'other member'
+    const { ETCDCTL_ENDPOINTS: runningAt, ETCDCTL_CACERT: ca = '' } = parseEnv(found.tools)
+    // Until its holder has written them, the files of a copied directory lead to the original's member.
+    if (endpoint === undefined ? areTwoFiles(ca, this.pem('ca')) : runningAt !== endpoint) return 'other member'
     if (hasSecret && !running!.cas.some((ca) => own!.cas.includes(ca))) return 'other member'
     const names = theirs === undefined ? [] : Object.keys({ ...theirs, ...settings })
     const differences = names.filter((name) => theirs?.[name] !== settings[name])
     return {
       differences: hasSecret && running!.cas.join() !== own!.cas.join() ? [...differences, 'secret'] : differences,
+      port,
     }
   }
 
@@ -108,7 +150,7 @@ export class MemberDirectory {
    * Writes the files for a start; call it under the lock. It keeps those that are still right, because a member has to
    * start on a full disk, and because other workers and tools use the certificates.
    */
-  prepare({ settings, endpoint, certificates, hasSecret }: MemberSetup): void {
+  prepare({ settings, endpoint = '', certificates, hasSecret }: MemberSetup): void {
     const variables = {
       ETCDCTL_ENDPOINTS: endpoint,
       ETCDCTL_CACERT: this.pem('ca'),
@@ -133,6 +175,23 @@ export class MemberDirectory {
     removeIfFull(this.#settings, () => replace({ [this.#settings]: `${JSON.stringify(settings)}\n` }))
     removeIfFull(this.#pid, () => writeFileSync(this.#pid, `${process.pid}\n`, { mode: 0o600 }))
   }
+}
+
+/** Tells whether a server's data directory has a log, or the record of a cluster. */
+function hasBegun(path: string): boolean {
+  const [record, log] = [join(path, 'member/cluster.json'), join(path, 'member/wal')]
+  return existsSync(record) || (existsSync(log) && readdirSync(log).some((name) => name.endsWith('.wal')))
+}
+
+function portIn(tools: string): number | undefined {
+  const port = Number(/^export ETCDCTL_ENDPOINTS='.*:(\d+)'$/m.exec(tools)?.[1])
+  return port > 0 && port < 65_535 ? port : undefined
+}
+
+function areTwoFiles(...paths: [string, string]): boolean {
+  if (!paths.every((path) => existsSync(path))) return false
+  const [a, b] = [statSync(paths[0]), statSync(paths[1])]
+  return a.ino !== b.ino || a.dev !== b.dev
 }
 
 /** Runs `write`. On a full disk, removes the file instead of leaving it outdated. */

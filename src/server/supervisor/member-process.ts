@@ -14,8 +14,11 @@ import { errorText } from '../../base/index.js'
 import { withoutListenerLimit } from '../../client/index.js'
 import { pause } from '../../env/index.js'
 import { stayAwake, systemClock } from '../../host/index.js'
+import { MemberDirectory } from './directory.js'
+import { arePortsTaken } from './free-ports.js'
 import { type Log, type Wait, summarizeLogLine, parseServerLogLine, waitIn } from './log.js'
 import { FINAL_CODES, type MemberSetup, RESTART_CODE, STOP_MS, type Standing } from './messages.js'
+import { closestExisting, workingDirectory } from './project-directory.js'
 
 /** Pauses before the restarts of a member that keeps failing. After the last one it is given up. */
 const PAUSES_MS = [100, 500, 1000, 2000, 4000]
@@ -38,15 +41,18 @@ interface Exit {
 }
 
 export class MemberProcess {
+  /** Called when the process has reported the member's port. */
+  readonly onPort = new Set<() => void>()
   readonly #arguments = nodeArguments(entryPath())
   readonly #setup: MemberSetup
   readonly #log: Log
   /** The environment and the working directory are captured now, since the program may change them before a restart. */
   readonly #env: NodeJS.ProcessEnv
-  readonly #cwd = process.cwd()
+  readonly #cwd = workingDirectory()
   readonly #over = new AbortController()
   #child: ChildProcess | undefined
   #differences: Standing['differences']
+  #port: number | undefined
   #hasStarted = false
   #waitsFor: Wait | undefined
   #running: Promise<void> | undefined
@@ -70,6 +76,11 @@ export class MemberProcess {
   /** See `Standing`. */
   get differences(): Standing['differences'] {
     return this.#differences
+  }
+
+  /** The client port of the member that the program last could use. */
+  get port(): number | undefined {
+    return this.#port
   }
 
   /** Notes that a program uses the member. From now on a failed start is repeated, since no caller awaits its error. */
@@ -114,7 +125,7 @@ export class MemberProcess {
           `another worker has changed whether ${this.#setup.directory} has peers; restart with its options`,
         )
       // Report a failed first start at once. Causes such as a port or a directory in use do not go away with retries.
-      if (code !== null && code !== RESTART_CODE && !this.#hasStarted)
+      if (code !== null && code !== RESTART_CODE && !this.#hasStarted && !(await this.#hasLostPorts()))
         throw new Error(`the member cannot start: ${reason}`)
       if (servedMs >= RECOVERED_MS) failures = 0
       const pauseMs = PAUSES_MS[failures]
@@ -124,10 +135,18 @@ export class MemberProcess {
     }
   }
 
+  /** Tells whether another program has taken the free ports before the member could. Its next start chooses others. */
+  async #hasLostPorts(): Promise<boolean> {
+    const { endpoint, directory } = this.#setup
+    const port = endpoint === undefined ? new MemberDirectory(directory).port : undefined
+    return port !== undefined && arePortsTaken(port)
+  }
+
   /** Runs one process to its end. */
   async #run(): Promise<Exit> {
     const child = (this.#child = spawn(process.execPath, this.#arguments, {
-      cwd: this.#cwd,
+      // Relative paths in the options need the program's directory, but a deployment may have removed it.
+      cwd: this.#cwd !== undefined && existsSync(this.#cwd) ? this.#cwd : closestExisting(this.#setup.directory),
       env: this.#env,
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
       // A separate process group keeps Ctrl-C from killing the child while it loads. On Windows, `detached` opens a
@@ -136,8 +155,10 @@ export class MemberProcess {
       windowsHide: true,
     }))
     let servingSinceMs: number | undefined
-    child.on('message', ({ differences }: Standing) => {
+    child.on('message', ({ differences, port }: Standing) => {
       this.#differences = differences
+      this.#port = port ?? this.#port
+      for (const listener of this.onPort) listener()
       if (differences !== undefined) servingSinceMs ??= systemClock.monotonicMs()
     })
     child.on('disconnect', () => (this.#differences = undefined))

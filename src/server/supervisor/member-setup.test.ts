@@ -10,7 +10,7 @@ t.test('only a member with peers uses the witness', async (t) => {
   const given = { dataDir: temporaryDirectory(t), quorateWitness: 's3://bucket/prefix' }
   const hasFlag = (peers?: string): boolean => {
     const topology = topologyOf({ address: 'a:2379', peers, secret })
-    return buildMemberSetup(topology, topology.own!, given, certificates, t.fail).flags.join().includes('witness')
+    return buildMemberSetup(topology, topology.own!, given, certificates).flags.join().includes('witness')
   }
   t.same([hasFlag('a:2379,b:2379'), hasFlag()], [true, false])
 })

@@ -1,6 +1,5 @@
 // Turns the options of `startMember` into the flags and files of an ordinary server.
 
-import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { processMemory } from '../../host/index.js'
 import { MEMORY_BYTES_MIN, optionsToArguments } from '../config/index.js'
@@ -11,7 +10,7 @@ import type { MemberOptions } from './api.js'
 import type { Certificates } from './certificates.js'
 import { MemberDirectory } from './directory.js'
 import type { MemberSetup } from './messages.js'
-import { type Address, type Topology, clientUrlOf, isLoopback, localHostOf, peerUrlOf } from './topology.js'
+import { type Address, type Topology, addressOptions, clientUrlOf, localHostOf } from './topology.js'
 
 /** Options that are not flags. */
 export const NON_FLAG_OPTIONS = ['address', 'peers', 'secret', 'logger', 'signal']
@@ -30,7 +29,6 @@ export function buildMemberSetup(
   own: Address,
   given: PassedFlags,
   certificates: Certificates,
-  warn: (message: string) => void,
 ): MemberSetup {
   const { dataDir, ...passed } = given
   if (typeof dataDir !== 'string' || dataDir === '' || dataDir === ':memory:')
@@ -65,17 +63,18 @@ export function buildMemberSetup(
     dataDir: topology.isSingle ? single : cluster,
   }
   checkedConfig(flags, passed, NON_FLAG_OPTIONS)
-  if (!topology.isSingle && !hasBeenInCluster && existsSync(single))
-    warn(`the cluster does not get the keys that were written without peers; they stay in ${single}`)
-  const settings = Object.fromEntries(
+  const texts = Object.fromEntries(
     Object.entries(set).map(([name, value]) => [name, optionsToArguments({ [name]: value }).join(' ')]),
   )
   const peers = topology.peers.map(({ name }) => name).sort()
+  const settings = topology.isSingle ? texts : { ...texts, peers: peers.join() }
+  // The member's process asks again under the lock, but could not throw an `OptionRefused`.
+  directory.bringsKeys(settings)
   return {
     flags: optionsToArguments({ ...flags }),
     directory: directory.path,
-    endpoint: clientUrlOf({ host: localHostOf(own), port: own.port }),
-    settings: topology.isSingle ? settings : { ...settings, peers: peers.join() },
+    endpoint: topology.hasFreePorts ? undefined : clientUrlOf({ host: localHostOf(own), port: own.port }),
+    settings,
     certificates,
     hasSecret: topology.hasSecret,
     knownRemoval: directory.lastRemoval,
@@ -88,17 +87,9 @@ function derivedFlags(
   directory: MemberDirectory,
 ): Required<Omit<FlagOptions, keyof MemberOptions>> {
   const pem = directory.pem.bind(directory)
-  // Listen on all interfaces unless the address is loopback. The server cannot bind a host name, and behind NAT the
-  // advertised address is not a local one.
-  const listening = { host: isLoopback(own.host) ? localHostOf(own) : '0.0.0.0', port: own.port }
   return {
-    name: own.name,
-    listenClientUrls: clientUrlOf(listening),
+    ...addressOptions(own, peers),
     listenClientHttpUrls: undefined,
-    listenPeerUrls: peerUrlOf(listening),
-    advertiseClientUrls: clientUrlOf(own),
-    initialAdvertisePeerUrls: peerUrlOf(own),
-    initialCluster: peers.map((peer) => `${peer.name}=${peerUrlOf(peer)}`).join(),
     certFile: pem('server'),
     keyFile: pem('server-key'),
     trustedCaFile: pem('ca'),

@@ -12,8 +12,8 @@ export interface MemberSetup {
   readonly flags: readonly string[]
   /** `DATA_DIR/quorate`; see directory.ts. */
   readonly directory: string
-  /** URL of the client port on this machine. */
-  readonly endpoint: string
+  /** URL of the client port on this machine; absent if the holder of the lock chooses it (free-ports.ts). */
+  readonly endpoint?: string | undefined
   readonly settings: Settings
   readonly certificates: Certificates
   /** False if the call gave no secret. Any certificates in the directory are then as good as `certificates`. */
@@ -30,6 +30,8 @@ export interface Standing {
    * program must not use the member's ports, since another program may answer there.
    */
   readonly differences?: readonly string[] | undefined
+  /** The client port of that member. */
+  readonly port?: number | undefined
 }
 
 /** Exit codes after which the process is not started again. Node.js itself uses no code between 15 and 127. */

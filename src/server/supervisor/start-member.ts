@@ -19,6 +19,7 @@ import { sleep } from '../../env/index.js'
 import { readOperatorFile } from '../../files/index.js'
 import { lookupWithLibc, stayAwake, systemClock, systemRandom } from '../../host/index.js'
 import { optionsToArguments } from '../config/index.js'
+import { OptionRefused } from '../embed/api.js'
 import type { Member, MemberOptions } from './api.js'
 import type { TlsOptions } from '../../client/api.js'
 import { type Certificates, deriveCertificates } from './certificates.js'
@@ -27,8 +28,10 @@ import { MemberDirectory } from './directory.js'
 import { type Log, type Wait, logTo } from './log.js'
 import type { MemberProcess } from './member-process.js'
 import { NON_FLAG_OPTIONS, buildMemberSetup } from './member-setup.js'
+import type { MemberSetup } from './messages.js'
+import { projectAround, watchedByPm2 } from './project-directory.js'
 import { type ProcessShare, shareProcess } from './shared-process.js'
-import { type Topology, clientUrlOf, localHostOf, topologyOf } from './topology.js'
+import { type Address, type Topology, clientUrlOf, localHostOf, topologyOf, whyNotAlone } from './topology.js'
 import { OTHER_SECRET, type ReadinessProblem, WaitReport, holderProblem, probeReadiness } from './waiting.js'
 
 /** Intervals of polling for readiness: of the local member, and of the other members if this instance runs none. */
@@ -55,11 +58,17 @@ export async function startMember(options: MemberOptions): Promise<Member> {
     secrets,
     own ? [...new Set([own.host.replace(/\.$/, ''), localHostOf(own)])] : [],
   )
-  const setup = own && buildMemberSetup(topology, own, flags, tls, warn)
+  let setup = own && buildMemberSetup(topology, own, flags, tls)
+  if (setup && !['development', 'test'].includes(process.env['NODE_ENV'] ?? ''))
+    setup = await checkedForProduction(setup, topology, options)
   signal?.throwIfAborted()
   const share = setup && shareProcess(setup, secrets, log)
   const child = share?.process
-  warnOfTopology(topology, options, warn)
+  if (topology.peers.length === 2 && !flags.quorateWitness)
+    warn('two members both have to run; list three in peers to outlast the loss of one')
+  const watched = setup && watchedByPm2(setup.directory)
+  if (watched !== undefined)
+    warn(`PM2 restarts this program whenever the member writes; give it --ignore-watch '${watched} node_modules'`)
   /**
    * Returns the directory if the client has to use its certificates. A single member may have drawn its own secret, and
    * that of another worker may not accept the first secret of this call. Otherwise the client avoids the files, so that
@@ -76,7 +85,7 @@ export async function startMember(options: MemberOptions): Promise<Member> {
       child?.markStarted()
       const names = child?.differences?.join(', ')
       if (names) warn(`the member of another worker is shared, and has other options until that one stops: ${names}`)
-      return connectTo(topology, tlsOptionsOf(tls, filesIn()), log, over)
+      return connectTo(topology, tlsOptionsOf(tls, filesIn()), child, log, over)
     })
     return memberOf(client, share, topology, log)
   } catch (error) {
@@ -87,20 +96,37 @@ export async function startMember(options: MemberOptions): Promise<Member> {
   }
 }
 
-function warnOfTopology({ peers, isSingle }: Topology, options: MemberOptions, warn: (message: string) => void): void {
-  const { address, secret } = options
-  if (peers.length === 2 && !options.quorateWitness)
-    warn('two members both have to run; list three in peers to outlast the loss of one')
-  // A remote address or a secret suggests that `peers` is missing by mistake. This instance would then become a leader
-  // beside that of the real cluster.
-  const isRemote = !!address && !/^(?:localhost|127\.0\.0\.1)(?::|$)/.test(address)
-  // So does `peers: process.env.PEERS` without that variable. Only development is meant to run like that.
-  const isUnset = 'peers' in options && process.env['NODE_ENV'] === 'production'
-  if (isSingle && isUnset)
-    warn('peers is undefined, so this machine leads alone; set its variable, or leave the option out for one machine')
-  else if (isSingle && (isRemote || secret))
-    warn('without peers, this member is alone on loopback, and shares nothing with other instances')
+/**
+ * Refuses options that work on a developer's machine, but give several leaders or lose the data once they are deployed.
+ * @throws OptionRefused
+ */
+async function checkedForProduction(setup: MemberSetup, topology: Topology, options: MemberOptions) {
+  const inDevelopment = 'In development and tests, set NODE_ENV to development or test'
+  const mistake = topology.isSingle ? whyNotAlone(options, topology) : undefined
+  if (mistake !== undefined) {
+    throw new OptionRefused(
+      `peers: ${mistake}, so each machine would have a leader of its own. Give the addresses of all instances; or, ` +
+        `for one machine, leave out the options peers, address and secret. ${inDevelopment}`,
+    )
+  }
+  const project = new MemberDirectory(setup.directory).hasStore ? undefined : projectAround(setup.directory)
+  if (project === undefined) return setup
+  // A member that has lost its directory gets the data back from a cluster that runs, and so begins no new store.
+  const others = topology.peers.filter(({ name }) => name !== topology.own?.name)
+  const problems = await Promise.all(others.map((peer) => probeReadiness(peer, setup.certificates)))
+  if (problems.includes(undefined)) return { ...setup, flags: [...setup.flags, '--initial-cluster-state=join'] }
+  throw new OptionRefused(
+    `dataDir: ${options.dataDir} is inside the program's directory ${project}, so a deployment that replaces that ` +
+      'would lose all keys. Give a path outside it, or mount a volume there. If an earlier release has keys, stop it ' +
+      `and move its dataDir to that place. ${inDevelopment}`,
+  )
 }
+
+/** Returns where this machine reaches its member. */
+const localAddress = (own: Address, child: MemberProcess | undefined) => ({
+  host: localHostOf(own),
+  port: child?.port ?? own.port,
+})
 
 /**
  * Waits until the local member is ready, or any member if this instance runs none. A rolling deployment stops the next
@@ -127,7 +153,7 @@ async function untilServed(
       if (problems.every((problem) => problem === OTHER_SECRET)) throw new Error('secret: all members have another one')
     } else if (child?.differences !== undefined) {
       const standing = child.differences
-      const problem = await probeReadiness({ ...own, host: localHostOf(own) }, localTls())
+      const problem = await probeReadiness(localAddress(own, child), localTls())
       // If the standing has changed meanwhile, the response may have come from a member that this call cannot share.
       if (problem === undefined && child.differences === standing) return
       ownReason = holderProblem(problem)
@@ -145,15 +171,39 @@ const tlsOptionsOf = ({ ca, client }: Certificates, files: MemberDirectory | und
     ? { ca, ...client }
     : { caFile: files.pem('ca'), certFile: files.pem('client'), keyFile: files.pem('client-key') }
 
-async function connectTo({ own, peers }: Topology, tls: TlsOptions, log: Log, signal: AbortSignal) {
+async function connectTo(
+  { own, peers, hasFreePorts }: Topology,
+  tls: TlsOptions,
+  child: MemberProcess | undefined,
+  log: Log,
+  signal: AbortSignal,
+) {
   const others = peers.filter(({ name }) => name !== own?.name).map(clientUrlOf)
   // Rotate the list at random, so that instances without a member do not all connect to the same one.
   others.push(...others.splice(0, systemRandom.below(peers.length)))
-  const endpoints = own ? [clientUrlOf({ ...own, host: localHostOf(own) }), ...others] : others
+  const endpoints = own ? [clientUrlOf(localAddress(own, child)), ...others] : others
+  /** Keeps the client with a member that had to choose other ports. */
+  const follow = (moveTo: (endpoint: string) => void, closed: AbortSignal): void => {
+    if (!hasFreePorts || own === undefined || child === undefined) return
+    let [last] = endpoints
+    const onPort = (): void => {
+      const endpoint = clientUrlOf(localAddress(own, child))
+      if (endpoint !== last) moveTo((last = endpoint))
+    }
+    child.onPort.add(onPort)
+    closed.addEventListener('abort', () => child.onPort.delete(onPort))
+    onPort()
+  }
   const host = { clock: systemClock, random: systemRandom, stayAwake, readFile: readOperatorFile }
   // `isDirect` ignores any HTTP proxy, as the members do among themselves. A proxy to the internet would break the
   // client only later, when it fails over to another member.
-  const env = { ...host, lookup: lookupWithLibc, prefersFirst: own !== undefined, isDirect: true }
+  const env = {
+    ...host,
+    lookup: lookupWithLibc,
+    prefersFirst: own !== undefined && !hasFreePorts,
+    isDirect: true,
+    follow,
+  }
   const connected = await connectWith(env, { endpoints, tls, onEvent: logReports(log) })
   if (signal.aborted) await connected.close()
   signal.throwIfAborted()

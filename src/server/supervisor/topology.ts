@@ -28,6 +28,8 @@ export interface Topology {
   readonly peers: readonly Address[]
   /** True if the option `peers` was not given, so that the member runs alone. */
   readonly isSingle: boolean
+  /** True for a single member without `address`. `own` then only stands in for the ports of free-ports.ts. */
+  readonly hasFreePorts: boolean
   readonly secrets: readonly [string, ...string[]]
   /** False if none was given, so that `secrets` has a random one. */
   readonly hasSecret: boolean
@@ -36,11 +38,38 @@ export interface Topology {
 export const clientUrlOf = ({ host, port }: Omit<Address, 'name'>): string => `https://${joinHostPort(host, port)}`
 export const peerUrlOf = ({ host, port }: Omit<Address, 'name'>): string => clientUrlOf({ host, port: port + 1 })
 
-export const isLoopback = (host: string): boolean =>
+const isLoopback = (host: string): boolean =>
   host === 'localhost' || host === '::1' || (isIp(host) && host.startsWith('127.'))
 
 /** Returns the IP address at which a member is reached from its own machine, without DNS. */
 export const localHostOf = ({ host }: Address): string => (isLoopback(host) && isIp(host) ? host : '127.0.0.1')
+
+export const singleAt = (port: number): Address => addressOf('address', `127.0.0.1:${port}`)
+
+/** Returns the server's options that follow from the addresses. */
+export function addressOptions(own: Address, peers: readonly Address[]) {
+  // Listen on all interfaces unless the address is loopback. The server cannot bind a host name, and behind NAT the
+  // advertised address is not a local one.
+  const listening = { host: isLoopback(own.host) ? localHostOf(own) : '0.0.0.0', port: own.port }
+  return {
+    name: own.name,
+    listenClientUrls: clientUrlOf(listening),
+    listenPeerUrls: peerUrlOf(listening),
+    advertiseClientUrls: clientUrlOf(own),
+    initialAdvertisePeerUrls: peerUrlOf(own),
+    initialCluster: peers.map((peer) => `${peer.name}=${peerUrlOf(peer)}`).join(),
+  }
+}
+
+/**
+ * Tells why the options of a single member suggest that `peers` is missing by mistake. Each machine would then have a
+ * leader of its own.
+ */
+export function whyNotAlone(options: MemberOptions, { hasSecret }: Topology): string | undefined {
+  if ('peers' in options) return 'undefined'
+  if (options.address && !isLoopback(addressOf('address', options.address).host)) return 'missing beside address'
+  return hasSecret ? 'missing beside secret' : undefined
+}
 
 /** @throws OptionRefused */
 export function topologyOf({ address, peers, secret }: Pick<MemberOptions, 'address' | 'peers' | 'secret'>): Topology {
@@ -50,11 +79,12 @@ export function topologyOf({ address, peers, secret }: Pick<MemberOptions, 'addr
   if ([first, ...others].some((each) => each !== undefined && each.length < SECRET_LENGTH_MIN))
     throw new OptionRefused(`secret: shorter than ${SECRET_LENGTH_MIN} characters; ${MAKE_SECRET}`)
   if (peers === undefined) {
-    const single = addressOf('address', `127.0.0.1:${own?.port ?? CLIENT_PORT}`)
+    const single = singleAt(own?.port ?? CLIENT_PORT)
     return {
       own: single,
       peers: [single],
       isSingle: true,
+      hasFreePorts: own === undefined,
       secrets: [first ?? randomBytes(32).toString('hex'), ...others],
       hasSecret: first !== undefined,
     }
@@ -68,7 +98,7 @@ export function topologyOf({ address, peers, secret }: Pick<MemberOptions, 'addr
   const all = listed.map((each) => addressOf('peers', each))
   checkPeers(all, own)
   if (first === undefined) throw new OptionRefused(`secret: all instances need the same one; ${MAKE_SECRET}`)
-  return { own, peers: all, isSingle: false, secrets: [first, ...others], hasSecret: true }
+  return { own, peers: all, isSingle: false, hasFreePorts: false, secrets: [first, ...others], hasSecret: true }
 }
 
 function checkPeers(peers: readonly Address[], own: Address | undefined): void {

@@ -4,11 +4,13 @@
 // server and poll for the lock, so one of them continues at once, even if its program is blocked. Starting a process
 // only when it is needed would save memory, but add Node's start to every pause.
 
+import { existsSync } from 'node:fs'
 import { appendFile, mkdir } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { FileLocked } from '../../env/index.js'
 import { nodeFileSystem, systemClock, trimHeap } from '../../host/index.js'
 import { type Fit, MemberDirectory } from '../../server/supervisor/directory.js'
+import { withFreePorts } from '../../server/supervisor/free-ports.js'
 import { FINAL_CODES, type MemberSetup, STOP_MS, type Standing } from '../../server/supervisor/messages.js'
 
 /** Interval of checking that the holder of the lock still exists, which costs far less than an attempt to lock. */
@@ -26,16 +28,20 @@ const OTHER_MEMBER_MS = STOP_MS + 2000
 
 export type Claim =
   /** The lock is held until the process ends, and the files are written. */
-  | { readonly recordRemoval: () => void }
+  | { readonly flags: readonly string[]; readonly port: number | undefined; readonly recordRemoval: () => void }
   /** This setup must never run here. */
   | { readonly exitCode: number }
 
 /**
  * Calls `tell` whenever it changes whether the program may use the member of another process.
- * @throws Error if a member that cannot be shared keeps the directory
+ * @throws Error if a member that cannot be shared keeps the directory, or if the start would lose keys
  */
 export async function claimDirectory(setup: MemberSetup, tell: (standing: Standing) => void): Promise<Claim> {
   const directory = new MemberDirectory(setup.directory)
+  // Without other members to get the data from, a program that runs would go on with an empty store.
+  const isAlone = setup.settings['peers']?.includes(',') !== true
+  if (setup.isInUse === true && isAlone && !existsSync(directory.single) && !existsSync(directory.cluster))
+    throw new Error(`the data in ${directory.path} was removed while the program ran`)
   await mkdir(directory.path, { recursive: true, mode: 0o700 })
   await appendFile(directory.lock, '', { mode: 0o600 })
   const isSingle = !('peers' in setup.settings)
@@ -44,8 +50,13 @@ export async function claimDirectory(setup: MemberSetup, tell: (standing: Standi
   // Starting would join the cluster again, against the will of the operator who removed the member.
   if (directory.lastRemoval !== setup.knownRemoval) return { exitCode: FINAL_CODES.removed }
   tell({})
-  directory.prepare(setup)
-  return { recordRemoval: () => directory.recordRemoval() }
+  if (directory.bringsKeys(setup.settings)) {
+    directory.bringKeys()
+    await nodeFileSystem().syncDirectory(directory.path)
+  }
+  const placed = setup.endpoint === undefined ? await withFreePorts(setup, directory.port) : setup
+  directory.prepare(placed)
+  return { flags: placed.flags, port: directory.port, recordRemoval: () => directory.recordRemoval() }
 }
 
 /** Returns false without the lock if a member of the other store has followed one that the program has used. */

@@ -48,8 +48,8 @@ export async function serveParent(): Promise<void> {
       void shutdown().finally(() => process.exit(0))
     }
   }
-  await serve(setup.flags, onStop, RESTART_CODE)
-  tell({ differences: [] })
+  await serve(claim.flags, onStop, RESTART_CODE)
+  tell({ differences: [], port: claim.port })
 }
 
 function tell(standing: Standing): void {

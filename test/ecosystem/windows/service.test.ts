@@ -19,5 +19,10 @@ t.test('a service is its own cluster', async (t) => {
   writeFileSync(join(cwd, 'package.json'), '{ "private": true }')
   const flags = ['--os=win32', '--cpu=x64', '--ignore-scripts', '--prefer-offline', '--no-audit', '--loglevel=error']
   execFileSync('npm', ['install', pack(workbench), ...flags], { cwd })
-  await runScenario(t, workbench, { cwd, hasSignals: false, start: (args, env) => wine.start(args, env) }, BRIEF)
+  await runScenario(
+    t,
+    workbench,
+    { cwd, hasSignals: false, start: (args, env) => wine.start(args, { ...env, NODE_ENV: 'test' }) },
+    BRIEF,
+  )
 })

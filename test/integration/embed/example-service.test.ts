@@ -27,11 +27,15 @@ t.test('the example service', async (t) => {
   })
   t.match(stdout, /pass 6\n[^]*fail 0\n/)
 
+  const bare = workbench.spawn(process.execPath, ['main.js'], { cwd: directory, env: { ...env, NODE_ENV: '' } })
+  t.same(await bare.exited, { code: 1, signal: null }, 'without its variables, it does not lead alone')
+  t.match(bare.stderr, /peers: undefined/)
+
   const port = await freePortPair()
   const start = (more: Record<string, string> = {}) =>
     workbench.spawn(process.execPath, ['main.js'], {
       cwd: directory,
-      env: { ...env, ADDRESS: `127.0.0.1:${port}`, HOST: '', PORT: '0', ...more },
+      env: { ...env, NODE_ENV: 'development', ADDRESS: `127.0.0.1:${port}`, HOST: '', PORT: '0', ...more },
     })
   for (const visits of [1, 2]) {
     const service = start()
@@ -47,7 +51,7 @@ t.test('the example service', async (t) => {
   }
 
   const peers = [port, await freePortPair(), await freePortPair()].map((each) => `127.0.0.1:${each}`)
-  const waiting = start({ PEERS: peers.join(), CLUSTER_SECRET: 'x'.repeat(32) })
+  const waiting = start({ DATA_DIR: workbench.directory(), PEERS: peers.join(), CLUSTER_SECRET: 'x'.repeat(32) })
   await waitFor('the member', () => isListening(port), { detail: () => waiting.stderr })
   t.same(await waiting.terminate(), { code: 0, signal: null }, 'SIGTERM ends the wait for the others')
 })

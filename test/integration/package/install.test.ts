@@ -91,7 +91,7 @@ t.test('packed from the sources and installed without scripts, `etcd` serves etc
       spawnSync(mustFindTool('yarn'), args, { cwd, encoding: 'utf8', env, timeout: NPM_TIMEOUT_MS })
     const { status, stdout, stderr } = yarn('add', `quorate@file:${join(sources, archive)}`)
     t.equal(status, 0, stdout + stderr)
-    const options = JSON.stringify({ dataDir: 'data', address: `127.0.0.1:${await freePortPair()}` })
+    const options = JSON.stringify({ dataDir: workbench.directory(), address: `127.0.0.1:${await freePortPair()}` })
     const program = `require('quorate').startMember(${options}).then((member) => member.close())`
     matches(t, yarn('node', '-e', program), { status: 0, stderr: /^$/ })
   })

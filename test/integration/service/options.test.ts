@@ -1,20 +1,11 @@
 // `startMember` in this process: its defaults, bad input, and a member that cannot go on.
 import { once } from 'node:events'
-import {
-  existsSync,
-  mkdirSync,
-  readFileSync,
-  readdirSync,
-  renameSync,
-  rmdirSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs'
+import { existsSync, readFileSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { type ConnectionOptions, connect as connectTls } from 'node:tls'
 import t from 'tap'
-import { type LogLine, type MemberOptions, startMember } from '#src/index.js'
+import type { LogLine, MemberOptions } from '#src/index.js'
 import { matches, rejects } from '#support/match.js'
 import { waitFor } from '../../support/wait.js'
 import { NOT_LINUX, children, scene, secret } from './scene.js'
@@ -52,25 +43,6 @@ t.test('a single member keeps its data, has its defaults, and admits nobody with
   matches(t, first.signal.reason, { code: 'CANCELLED' })
   t.equal((await (await start(single)).client.get('a'))?.value, '1')
   t.same(warnings(), [])
-})
-
-t.test('a secret without peers, and peers after a time without, each give a warning', async (t) => {
-  const { start, warnings } = await scene(t)
-  await (await start({ peers: undefined })).close()
-  t.match(warnings()[0], /^without peers, this member is alone/)
-  for (let i = 0; i < 2; i++) await (await start()).close()
-  t.equal(warnings().filter((text) => text.startsWith('the cluster does not get the keys')).length, 1)
-})
-
-t.test('in production, `peers: undefined` gives a warning, and an omitted `peers` does not', async (t) => {
-  const { workbench, start, peers, dataDirs, lines, warnings } = await scene(t)
-  const unset = { peers: undefined, secret: undefined }
-  await start(unset)
-  t.intercept(process, 'env', { value: { ...process.env, NODE_ENV: 'production' } })
-  workbench.own(await startMember({ dataDir: dataDirs[0], address: peers[0], logger: (line) => void lines.push(line) }))
-  t.same(warnings(), [])
-  await start(unset)
-  matches(t, warnings(), [/^peers is undefined, so this machine leads alone/])
 })
 
 t.test('bad options are refused before anything is written', async (t) => {
@@ -176,28 +148,56 @@ t.test('a member is started again after a crash, and given up if it keeps failin
 })
 
 t.test('a restart is tried again if no process could be created', { skip: NOT_LINUX }, async (t) => {
-  const { workbench, start } = await scene(t)
-  // A missing working directory makes `spawn` fail, as a lack of descriptors or memory does.
-  const [before, cwd] = [process.cwd(), workbench.directory()]
+  const { start } = await scene(t)
+  // A missing program makes `spawn` fail, as a lack of descriptors or memory does.
+  const { execPath } = process
   const logger = ({ fields }: LogLine): void => {
-    if (/spawn .* ENOENT/.test(JSON.stringify(fields))) mkdirSync(cwd)
+    if (/spawn .* ENOENT/.test(JSON.stringify(fields))) process.execPath = execPath
   }
-  process.chdir(cwd)
-  const { client, signal } = await start({ logger }).finally(() => process.chdir(before))
-  rmdirSync(cwd)
+  const { client, signal } = await start({ logger })
+  process.execPath = `${execPath}.missing`
   process.kill(children()[0]!, 'SIGKILL')
-  await waitFor('the failed restart', () => existsSync(cwd))
+  await waitFor('the failed restart', () => process.execPath === execPath)
   t.equal(signal.reason, undefined)
   await waitFor('a write', () => client.put('a', '').catch(() => signal.aborted))
 })
 
-t.test('a removed member stays down, and its client goes on with the others', async (t) => {
+t.test('a restart needs no working directory, but never begins an empty store', { skip: NOT_LINUX }, async (t) => {
+  const { workbench, start, dataDirs } = await scene(t)
+  const [before, cwd] = [process.cwd(), workbench.directory()]
+  process.chdir(cwd)
+  const { client, signal } = await start({ peers: undefined }).finally(() => process.chdir(before))
+  await client.put('a', '1')
+  rmSync(cwd, { recursive: true })
+  process.kill(children()[0]!, 'SIGKILL')
+  const read = await waitFor('a read', () => client.get('a').catch(() => signal.throwIfAborted()))
+  t.equal(read?.value, '1')
+
+  process.kill(children()[0]!, 'SIGKILL')
+  rmSync(dataDirs[0]!, { recursive: true, maxRetries: 5 })
+  await once(signal, 'abort')
+  matches(t, signal.reason, { message: /the data in .* was removed while the program ran$/ })
+  t.notOk(existsSync(dataDirs[0]!))
+})
+
+t.test('a removed member stays down, its client goes on, and the next call joins as a new member', async (t) => {
   const { start, idOf } = await scene(t, 2)
   const flags = { strictReconfigCheck: false }
   const [staying, leaving] = await Promise.all([start(flags, 0), start(flags, 1)])
-  await staying.client.cluster.removeMember(await idOf(leaving, 1))
+  const oldId = await idOf(leaving, 1)
+  await staying.client.cluster.removeMember(oldId)
   await waitFor('its end', () => leaving.signal.aborted)
   matches(t, leaving.signal.reason, { message: 'the member was removed from its cluster' })
   await waitFor('a write', () => leaving.client.put('a', '1').catch(() => false))
   t.notOk(staying.signal.aborted)
+
+  await leaving.close()
+  const again = await start(flags, 1)
+  const members = await staying.client.cluster.members()
+  matches(t, members, [{ isLearner: false }, { isLearner: false }])
+  t.not(await idOf(again, 1), oldId)
+  t.equal((await again.client.get('a'))?.value, '1')
+  await staying.client.cluster.removeMember(await idOf(again, 1))
+  await waitFor('its end after a second removal', () => again.signal.aborted)
+  matches(t, again.signal.reason, { message: 'the member was removed from its cluster' })
 })

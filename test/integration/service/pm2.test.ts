@@ -2,13 +2,12 @@
 //
 // Runs: gate, long
 // Needs: pm2
-import { existsSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { example } from '../../docs/examples.js'
 import { cleanEnvironment } from '../../support/child.js'
-import { freePortPair } from '../../support/ports.js'
-import { missing, mustFindTool } from '../../support/repository.js'
+import { missing, mustFindTool, repositoryRoot } from '../../support/repository.js'
 import { HANG_MS, waitFor, within } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { MARK, markedPids } from './fleet.js'
@@ -39,23 +38,13 @@ const OFFLINE = { PM2_DISCRETE_MODE: 'true', PM2_DISABLE_VERSION_CHECK: 'true', 
 
 const skip = process.platform !== 'linux' ? 'reads /proc' : missing('pm2')
 
-t.test('no run happens twice, and a reload misses none', { skip }, async (t) => {
-  const workbench = new Workbench(t)
-  const cwd = installed(workbench)
-  symlinkSync(new URL('..', import.meta.resolve('node-cron')), join(cwd, 'node_modules/node-cron'))
-  const files = {
-    'package.json': '{ "type": "module" }',
-    'member.js': MEMBER.replace("'data'", `$&, address: '127.0.0.1:${await freePortPair()}'`),
-    'cron.js': CRON,
-    'app.js': `import './witness.js'\n${APP}`,
-    'witness.js': WITNESS,
-    'ecosystem.config.cjs': CONFIG,
-    // PM2 then waits for a port that the workers never open, by default for 3 s.
-    'impatient.config.cjs': CONFIG.replace('wait_ready: true', 'wait_ready: false').replace('60_000', '100'),
-  }
-  for (const [name, text] of Object.entries(files)) writeFileSync(join(cwd, name), text)
+const text = (path: string): string => (existsSync(path) ? readFileSync(path, 'utf8') : '')
+
+/** Returns a PM2 of its own for the project `cwd`. `home` is the user's directory, and PM2's. */
+function pm2In(workbench: Workbench, cwd: string, variables: Record<string, string> = {}) {
   const home = workbench.directory()
-  const env = { ...cleanEnvironment(), ...OFFLINE, PM2_HOME: home, XDG_CACHE_HOME: cwd, [MARK]: cwd }
+  const own = { HOME: home, PM2_HOME: home, XDG_CACHE_HOME: home, NODE_ENV: 'production', [MARK]: cwd }
+  const env = { ...cleanEnvironment(), ...OFFLINE, ...own, ...variables }
   // After a failure, PM2's daemon would go on.
   workbench.own({ close: () => markedPids(cwd).forEach((pid) => process.kill(pid, 'SIGKILL')) })
   const pm2 = async (...args: string[]): Promise<string> => {
@@ -64,15 +53,67 @@ t.test('no run happens twice, and a reload misses none', { skip }, async (t) => 
     if (code !== 0) throw new Error(command.stdout + command.stderr)
     return command.stdout
   }
+  return { home, pm2 }
+}
 
-  const text = (path: string): string => (existsSync(path) ? readFileSync(path, 'utf8') : '')
+/** Returns a project whose `app.js` is the guide's `member.js`, with its data in `DATA_DIR`. */
+function smallProject(workbench: Workbench): string {
+  const cwd = workbench.directory()
+  mkdirSync(join(cwd, 'node_modules'))
+  symlinkSync(repositoryRoot, join(cwd, 'node_modules/quorate'))
+  writeFileSync(join(cwd, 'package.json'), '{ "type": "module" }')
+  writeFileSync(join(cwd, 'app.js'), `${MEMBER}await client.put('a', '')\nconsole.log('started')\n`)
+  return cwd
+}
+
+t.test('a worker whose start is refused exits', { skip }, async (t) => {
+  const workbench = new Workbench(t)
+  const { home, pm2 } = pm2In(workbench, smallProject(workbench), { DATA_DIR: 'data' })
+  await pm2('start', 'app.js', '--instances=1', '--no-autorestart')
+  await waitFor('its exit', () => text(join(home, 'pm2.log')).includes('exited with code [1]'), { intervalMs: 100 })
+  t.match(text(join(home, 'logs/app-error-0.log')), /OptionRefused: dataDir: data is inside/)
+})
+
+t.test('with --watch, a warning names the setting that ends the restarts', { skip }, async (t) => {
+  const workbench = new Workbench(t)
+  const { home, pm2 } = pm2In(workbench, smallProject(workbench), { DATA_DIR: 'data', NODE_ENV: 'development' })
+  const [out, errors] = ['out', 'error'].map((name) => () => text(join(home, `logs/app-${name}.log`)))
+  await pm2('start', 'app.js', '--watch')
+  const advice = () => /--ignore-watch '(.*)'/.exec(errors!())?.[1]
+  const ignored = await waitFor('the warning', advice, { intervalMs: 100, detail: errors! })
+  await pm2('delete', 'app')
+  for (const name of ['pm2.log', 'logs/app-out.log', 'logs/app-error.log']) writeFileSync(join(home, name), '')
+  await pm2('start', 'app.js', '--watch', '--ignore-watch', ignored)
+  await waitFor('the start', () => out!().includes('started'), { intervalMs: 100, detail: errors! })
+  t.notMatch(text(join(home, 'pm2.log')), /Change detected/)
+  t.notMatch(errors!(), /ignore-watch/)
+  await pm2('kill')
+})
+
+t.test('no run happens twice, and a reload misses none', { skip }, async (t) => {
+  const workbench = new Workbench(t)
+  const cwd = installed(workbench)
+  symlinkSync(new URL('..', import.meta.resolve('node-cron')), join(cwd, 'node_modules/node-cron'))
+  const files = {
+    'package.json': '{ "type": "module" }',
+    'member.js': MEMBER,
+    'cron.js': CRON,
+    'app.js': `import './witness.js'\n${APP}`,
+    'witness.js': WITNESS,
+    'ecosystem.config.cjs': CONFIG,
+    // PM2 then waits for a port that the workers never open, by default for 3 s.
+    'impatient.config.cjs': CONFIG.replace('wait_ready: true', 'wait_ready: false').replace('60_000', '100'),
+  }
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(cwd, name), text)
+  const { home, pm2 } = pm2In(workbench, cwd)
+
   const notes = () =>
     [...text(join(cwd, 'runs')).matchAll(/^(\w+) (\d+) (\d+)\n/gm)].map(([, what, run, pid]) => {
       return { what, run: Number(run), pid: Number(pid) }
     })
   const runsThat = (what: string): number[] => notes().flatMap((note) => (note.what === what ? note.run : []))
   const workers = (): number[] => markedPids(cwd, /app\.js|ProcessContainer/)
-  const holder = (): number => Number(text(join(cwd, 'data/quorate/pid')))
+  const holder = (): number => Number(text(join(home, 'web-data/quorate/pid')))
   const detail = (): string => text(join(home, 'pm2.log')).slice(-2000) + text(join(cwd, 'runs')).slice(-500)
   /** Waits until there are `count` workers, none of them `gone`, that all take part in a run from now on. */
   const settled = async (count: number, gone: readonly number[] = []): Promise<void> => {

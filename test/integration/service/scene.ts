@@ -5,6 +5,9 @@ import { type LogLine, type Member, type MemberOptions, startMember } from '#src
 import { freePortPair } from '../../support/ports.js'
 import { Workbench } from '../../support/workbench.js'
 
+// Most scenes leave out `peers` by setting it to undefined.
+process.env['NODE_ENV'] = 'test'
+
 export const secret = 's'.repeat(32)
 export const NOT_LINUX = process.platform !== 'linux' && 'reads /proc'
 /** Warnings that depend on the machine, and not on the options. */

@@ -4,6 +4,7 @@ import { cpSync, existsSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import t from 'tap'
+import { type Member, startMember } from '#src/index.js'
 import { rejects } from '#support/match.js'
 import { cleanEnvironment } from '../../support/child.js'
 import { freePortPair } from '../../support/ports.js'
@@ -19,10 +20,6 @@ t.test('only a directory that has been in a cluster refuses a start without peer
     const member = await start(single)
     return (await member.client.get('a').finally(() => member.close()))?.value
   }
-  const first = await start(single)
-  await first.client.put('a', 'alone')
-  await first.close()
-
   const gaveUp = new AbortController()
   const waiting = start({ signal: gaveUp.signal })
   await waitFor(
@@ -31,12 +28,41 @@ t.test('only a directory that has been in a cluster refuses a start without peer
   )
   gaveUp.abort(new Error('enough'))
   await rejects(t, waiting, { message: 'enough' })
-  t.equal(await valueAlone(), 'alone')
+  const first = await start(single)
+  await first.client.put('a', 'alone')
+  await first.close()
 
-  await (await start({ peers: peers[0] })).close()
+  const listed = await start({ peers: peers[0] })
+  t.equal((await listed.client.get('a'))?.value, 'alone', 'the directory of the wait does not keep the keys out')
+  await listed.close()
   await rejects(t, valueAlone(), { name: 'OptionRefused', message: /^peers: missing, .* move .*cluster away/ })
   renameSync(cluster, `${cluster}.old`)
-  t.equal(await valueAlone(), 'alone')
+  t.equal(await valueAlone(), undefined)
+})
+
+t.test('a service grows from one machine with its keys and its fencing token, as the refusal says', async (t) => {
+  const { start, peers, dataDirs, workbench } = await scene(t, 3)
+  const tokenOf = ({ client }: Member) => client.lead('billing', async ({ revision }) => revision)
+  // Two machines have run alone, each on free ports.
+  const alone = async (i: number) => {
+    const member = workbench.own(await startMember({ dataDir: dataDirs[i], logger: () => undefined }))
+    for (let n = 1; n <= 20; n++) await member.client.put('last', `${n} of ${i}`)
+    return tokenOf(member).finally(() => member.close())
+  }
+  const [before] = await Promise.all([alone(0), alone(1)])
+  const waiting = start({}, 2)
+  const refusal = { name: 'OptionRefused', message: /^peers: the cluster would lack the keys .* only its own address/ }
+  for (const i of [0, 1]) await rejects(t, start({}, i), refusal)
+
+  await (await start({ peers: peers[0] })).close()
+  renameSync(join(dataDirs[1]!, 'quorate/single'), join(dataDirs[1]!, 'given up'))
+  const members = await Promise.all([start({}, 0), start({}, 1), waiting])
+  const listed = async () => (await members[0].client.cluster.members()).map(({ peerUrls }) => peerUrls[0]).sort()
+  const expected = peers.map((peer) => `https://${peer.replace(/\d+$/, (port) => String(Number(port) + 1))}`).sort()
+  await waitFor('its address in the list', async () => (await listed()).join() === expected.join(), { intervalMs: 500 })
+  await members[0].close()
+  t.equal((await members[1].client.get('last'))?.value, '20 of 0')
+  t.ok((await tokenOf(members[2]))! > before!)
 })
 
 t.test('three instances outlast an old copy of a disk, a move, and the loss of two disks', async (t) => {
