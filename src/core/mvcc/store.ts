@@ -100,6 +100,12 @@ export type HashKvOutcome =
   | { readonly kind: 'compacted' }
   | { readonly kind: 'future' }
 
+interface HashKvReservation {
+  run(): Promise<HashKvOutcome>
+  /** Must be called in any case. Idempotent. */
+  release(): void
+}
+
 const COMPACTION_BATCH_LIMIT = 1000
 const COMPACTION_SLEEP_MS = 10
 /** Size of etcd's empty database, so that sizes mean the same to operators and quota rules. */
@@ -380,17 +386,34 @@ export class Store implements WatchSource {
     return this.#state.compactor.finished(this.#compactRevision)
   }
 
-  /** Returns etcd's HashKV at a revision, 0 for the newest. The hash is computed in the background. */
-  async hashKv(revision: number): Promise<HashKvOutcome> {
+  /**
+   * Keeps `revision` hashable for a call that waits for its turn. Compactions go on, but postpone their removals as for a
+   * slow watcher, so the reservation expires after `COMPACTION_POSTPONE_MS`. The newest revision, 0, needs none.
+   */
+  reserveHashKv(revision: number): HashKvReservation {
+    const [state, compactRevision] = [this.#state, this.#compactRevision]
+    let isHeld = revision > 0 && revision >= compactRevision && revision <= this.#revision
+    const release = (): void => {
+      isHeld = false
+      unpin?.()
+    }
+    const unpin = isHeld ? this.pinHistory(compactRevision, { postpones: true, onExpired: release }) : undefined
+    return { run: () => this.hashKv(revision, isHeld && state === this.#state ? compactRevision : undefined), release }
+  }
+
+  /**
+   * Returns etcd's HashKV at a revision, 0 for the newest. The hash is computed in the background. An earlier
+   * `compactRevision` must be pinned.
+   */
+  async hashKv(revision: number, compactRevision = this.#compactRevision): Promise<HashKvOutcome> {
     const state = this.#state
     const known = revision === 0 ? undefined : this.#state.hashes.find(revision)
     if (known !== undefined) return { kind: 'ok', currentRevision: this.#revision, ...known }
-    if (revision > 0 && revision < this.#compactRevision) return { kind: 'compacted' }
+    if (revision > 0 && revision < compactRevision) return { kind: 'compacted' }
     if (revision > this.#revision) return { kind: 'future' }
     const currentRevision = this.#revision
-    const compactRevision = this.#compactRevision
     const at = revision === 0 ? currentRevision : revision
-    // The hash includes every revision above the current compact revision. Pin that revision, or a later compaction
+    // The hash includes every revision above the compact revision. Pin that revision, or a later compaction
     // could remove some of them before they are hashed.
     const pin = state.pins.pin(compactRevision)
     try {

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { commit, key, MemoryBackend, openStore, value } from '#support/core/mvcc.js'
 import { HandClock } from '#support/env.js'
-import { rejects } from '#support/match.js'
+import { matches, rejects } from '#support/match.js'
 import { NO_LEASE } from '../../base/index.js'
 import { noMetrics } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
@@ -12,7 +12,7 @@ import { Hashes } from './hashes.js'
 const setUp = async () => {
   const clock = new HandClock()
   const backend = new MemoryBackend()
-  const store = await openStore(backend)
+  const store = await openStore(backend, { clock: new HandClock({ turns: 'process' }) })
   const held: ((failure?: Error) => void)[] = []
   const hold = (): Promise<void> =>
     new Promise((resolve, reject) => held.push((failure) => (failure === undefined ? resolve() : reject(failure))))
@@ -22,7 +22,7 @@ const setUp = async () => {
     return { view } as CapturedState
   }
   const hashKv = store.hashKv.bind(store)
-  store.hashKv = (revision) => hold().then(() => hashKv(revision))
+  store.hashKv = (...args) => hold().then(() => hashKv(...args))
   const put = async (): Promise<void> => {
     const txn = store.beginWrite()
     txn.put(key('k'), value('v'), NO_LEASE)
@@ -78,6 +78,48 @@ t.test('calls of HashKV take turns, and a canceled one scans nothing', async (t)
   t.equal(await running(), 1)
   goOn()
   t.same(await third, await first)
+})
+
+t.test('waiting calls of HashKV are answered as before a compaction, which then finishes', async (t) => {
+  const { hashes, store, put, running, goOn } = await setUp()
+  const ask = (revision: number) => hashes.ofKeysInTurn(revision, { canceled: false })
+  const answer = async <T>(call: Promise<T>): Promise<T> => {
+    await running()
+    goOn()
+    return call
+  }
+  for (let round = 0; round < 2; round++) {
+    for (let i = 0; i < 4; i++) await put()
+    const revision = store.revision - 2
+    const expected = await answer(ask(revision))
+    const [first, second, newest] = [ask(revision), ask(revision), ask(0)]
+    store.compact(store.revision)
+    const late = ask(revision)
+    for (const call of [first, second]) t.same(await answer(call), expected)
+    matches(t, await answer(newest), { kind: 'ok', compactRevision: store.revision })
+    t.same(await answer(late), { kind: 'refused', status: errors.compacted })
+    await store.compacted()
+  }
+})
+
+t.test('a waiting call of HashKV holds compacted revisions back for a limited time', async (t) => {
+  const clock = new HandClock({ turns: 'process' })
+  const backend = new MemoryBackend()
+  const store = await openStore(backend, { clock })
+  for (let i = 0; i < 4; i++) {
+    const txn = store.beginWrite()
+    txn.put(key('k'), value('v'), NO_LEASE)
+    txn.end()
+  }
+  const reservation = store.reserveHashKv(3)
+  store.compact(5)
+  await clock.advance(1000)
+  t.equal((await reservation.run()).kind, 'ok')
+  t.equal(store.counts.compactedRevisions, 0)
+  await clock.advance(300_000)
+  await clock.advance(1000)
+  t.equal(store.counts.compactedRevisions, 3)
+  t.same(await reservation.run(), { kind: 'compacted' })
 })
 
 t.test('HashKV does not wait for Hash', async (t) => {

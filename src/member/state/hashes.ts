@@ -54,15 +54,21 @@ export class Hashes {
 
   /** Like `ofKeys`, after the earlier calls. Skips a canceled call, or retries would queue behind their own past. */
   ofKeysInTurn(revision: number, call: { readonly canceled: boolean }): Promise<HashKvResponse> {
-    return this.#keyScans.run<HashKvResponse>(() => {
+    const reservation = this.#store.reserveHashKv(revision)
+    const answer = (): HashKvResponse | Promise<HashKvResponse> => {
       if (this.#store.isClosed) return { kind: 'refused', status: errors.stopped }
-      return call.canceled ? { kind: 'refused', status: errors.contextCanceled } : this.ofKeys(revision)
-    })
+      return call.canceled ? { kind: 'refused', status: errors.contextCanceled } : this.#timed(() => reservation.run())
+    }
+    return this.#keyScans.run<HashKvResponse>(answer).finally(() => reservation.release())
   }
 
-  async ofKeys(revision: number): Promise<HashKvResponse> {
+  ofKeys(revision: number): Promise<HashKvResponse> {
+    return this.#timed(() => this.#store.hashKv(revision))
+  }
+
+  async #timed(hash: () => ReturnType<Store['hashKv']>): Promise<HashKvResponse> {
     const startedMs = this.#clock.monotonicMs()
-    const outcome = await this.#store.hashKv(revision)
+    const outcome = await hash()
     switch (outcome.kind) {
       case 'compacted':
         return { kind: 'refused', status: errors.compacted }
