@@ -52,11 +52,11 @@ export class Inspection implements InspectionApi {
 
   keys(request: quoratepb.KeysRequest, caller: Caller, waiter: ResultWaiter<quoratepb.KeysResponse>): void {
     const { lessor, store } = this.#parts
-    const { limit, folded, deleted, deletedOnly } = request
+    const { limit, folded, deleted, deletedOnly, recreated } = request
     const from = keyOf(request.from)
     this.#walk(request, caller, waiter, function* ({ view, prefix, intervals }) {
       const rest = intervals.map(({ lo, hi }) => ({ lo: lo < from ? from : lo, hi }))
-      const page = yield* view.index().keysSteps(rest, { prefix, limit, folded, deleted, deletedOnly })
+      const page = yield* view.index().keysSteps(rest, { prefix, limit, folded, deleted, deletedOnly, recreated })
       for (const entry of page.entries)
         entry.lease = entry.isPrefix || entry.deleted ? NO_LEASE : lessor.leaseOf(keyOf(entry.key))
       // Read this after the scan, because a compaction may have removed deleted keys during it, despite the view.

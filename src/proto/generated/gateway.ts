@@ -612,6 +612,7 @@ const quoratepbKeysRequest: JsonMessage<quoratepb.KeysRequest> = new JsonMessage
   { name: 'deleted', protoName: 'deleted', kind: 'bool' },
   { name: 'deletedOnly', protoName: 'deleted_only', kind: 'bool', jsonName: 'deletedOnly' },
   { name: 'serializable', protoName: 'serializable', kind: 'bool' },
+  { name: 'recreated', protoName: 'recreated', kind: 'bool' },
 ])
 
 const quoratepbKeyEntry: JsonMessage<quoratepb.KeyEntry> = new JsonMessage(quoratepb.KeyEntry, quoratepb.KeyEntryCodec, [
@@ -621,6 +622,7 @@ const quoratepbKeyEntry: JsonMessage<quoratepb.KeyEntry> = new JsonMessage(quora
   { name: 'deleted', protoName: 'deleted', kind: 'bool' },
   { name: 'sizeBytes', protoName: 'size_bytes', kind: 'int64', jsonName: 'sizeBytes' },
   { name: 'lease', protoName: 'lease', kind: 'int64', isWide: true },
+  { name: 'deletedRevision', protoName: 'deleted_revision', kind: 'int64', jsonName: 'deletedRevision' },
 ])
 
 const quoratepbKeysResponse: JsonMessage<quoratepb.KeysResponse> = new JsonMessage(quoratepb.KeysResponse, quoratepb.KeysResponseCodec, [

@@ -302,6 +302,8 @@ export class KeysRequest {
   /** Omits the keys that exist. */
   deletedOnly: boolean = false
   serializable: boolean = false
+  /** Lists the keys that exist again after a deletion that is not compacted yet, even with `deleted_only`. */
+  recreated: boolean = false
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -337,6 +339,10 @@ export function readKeysRequest(r: Reader, end: number, m: KeysRequest): void {
         m.serializable = r.bool(end)
         break
       }
+      case 64: {
+        m.recreated = r.bool(end)
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -345,6 +351,10 @@ export function readKeysRequest(r: Reader, end: number, m: KeysRequest): void {
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeKeysRequest(w: Writer, m: KeysRequest): void {
+  if (m.recreated) {
+    w.bool(m.recreated)
+    w.varint32(64)
+  }
   if (m.serializable) {
     w.bool(m.serializable)
     w.varint32(56)
@@ -398,6 +408,8 @@ export class KeyEntry {
   /** Size of the KeyValue, for a deleted key of its last one; 0 if that is compacted. */
   sizeBytes: number = 0
   lease: LeaseId = NO_LEASE
+  /** Set with `recreated`: revision of the last deletion of a key that exists again. */
+  deletedRevision: number = 0
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -429,6 +441,10 @@ export function readKeyEntry(r: Reader, end: number, m: KeyEntry): void {
         m.lease = r.int64(end) as LeaseId
         break
       }
+      case 56: {
+        m.deletedRevision = r.int53Saturated(end)
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -437,6 +453,10 @@ export function readKeyEntry(r: Reader, end: number, m: KeyEntry): void {
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeKeyEntry(w: Writer, m: KeyEntry): void {
+  if (m.deletedRevision !== 0) {
+    w.int53(m.deletedRevision)
+    w.varint32(56)
+  }
   if (m.lease !== 0n) {
     w.int64(m.lease)
     w.varint32(48)

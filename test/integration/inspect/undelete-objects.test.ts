@@ -170,6 +170,9 @@ t.test('warns where the data of a claim may be gone', async (t) => {
   matches(t, of(unbacked), { warning: containing('persistentvolumes/none does not exist') })
   matches(t, of(replaced), { outcome: 'exists', warning: 'a new claim has taken its name' })
   t.ok((await createdAt(erased.claim)) <= (await createdAt(erased.volume)), 'the volume is never without its claim')
+  const again = await undelete()
+  matches(t, again.of(replaced), { outcome: 'recreated', warning: 'a new claim has taken its name' })
+  t.equal(again.lines.filter(({ outcome }) => outcome === 'recreated').length, 1, 'restored objects are not named')
 })
 
 t.test('encrypted objects follow their namespace, and no success is promised', async (t) => {

@@ -30,6 +30,25 @@ t.test('one key gets its last value, and its neighbours stay deleted', async (t)
   matches(t, await operator.attempt('undelete', 'k', '--apply'), { code: 1, stderr: /no such deletion/ })
 })
 
+t.test('a key that was created again is named, unless it has its old value', async (t) => {
+  for (const name of ['config', 'counter', 'same']) await client.put(`again/${name}`, '864')
+  const { revision } = await client.deletePrefix('again/')
+  await client.put('again/counter', '1')
+  await client.put('again/same', '864')
+  await client.put('again/new', '1')
+  const output = await operator.run('undelete', '--prefix', 'again/', '--apply')
+  t.match(output, /^skip again\/counter \(it was created again, /m)
+  t.match(output, /Restored 1 key .*, skipped 1\.\n$/)
+  t.equal((await client.get('again/counter'))?.value, '1')
+  t.match(await operator.run('history', 'again/counter'), /864/)
+  await client.delete('again/counter')
+  await client.put('again/counter', '2')
+  const named = { key: 'again/counter', outcome: 'recreated' }
+  matches(t, await operator.json('undelete', 'again/counter'), { ...named, deletedAt: revision + 5 })
+  const first = await operator.json('undelete', '--prefix', 'again/', `--deleted-at=${revision}`)
+  matches(t, first, { ...named, deletedAt: revision })
+})
+
 t.test('keys that had a lease stay deleted unless asked for', async (t) => {
   const [alive, ended] = [await client.lease(600), await client.lease(600)]
   await client.put('l/alive', 'a', { lease: alive })

@@ -130,14 +130,24 @@ t.test('pages of keys equal a naive list', async (t) => {
     for (let round = 0; round < 8; round++) {
       await history.advance(random.below(200))
       const [folded, deleted, deletedOnly] = [random.chance(50), random.chance(50), random.chance(30)]
-      const listing = { prefix: history.text(0, 1), limit: 1 + random.below(30), folded, deleted, deletedOnly }
+      const listing = {
+        prefix: history.text(0, 1),
+        limit: 1 + random.below(30),
+        folded,
+        deleted,
+        deletedOnly,
+        recreated: random.chance(50),
+      }
       const intervals = intervalsIn(history, random, listing.prefix)
       const expected = byKey(history.changes, intervals).flatMap(([key, changes]) => {
         const last = changes.at(-1)!
-        if (last.deleted ? !deleted && !deletedOnly : deletedOnly) return []
+        const deletion = listing.recreated && !last.deleted ? changes.findLast((one) => one.deleted) : undefined
+        if (last.deleted ? !deleted && !deletedOnly : deletedOnly && deletion === undefined) return []
         const [level] = folded ? levelsBelow(listing.prefix, key) : []
         const sizeBytes = (last.deleted ? changes.at(-2) : last)?.sizeBytes ?? 0
-        return JSON.stringify(level === undefined ? [key, last.revision, last.deleted, sizeBytes] : [level])
+        return JSON.stringify(
+          level === undefined ? [key, last.revision, last.deleted, sizeBytes, deletion?.revision ?? 0] : [level],
+        )
       })
       const reader = history.store.index()
       const listed: string[] = []
@@ -145,8 +155,10 @@ t.test('pages of keys equal a naive list', async (t) => {
         const start: Key = from
         const rest = intervals.map(({ lo, hi }) => ({ lo: lo < start ? start : lo, hi }))
         const { entries, next } = runStepsToEnd(reader.keysSteps(rest, listing))
-        for (const { key, isPrefix, modRevision, deleted, sizeBytes } of entries)
-          listed.push(JSON.stringify(isPrefix ? [keyOf(key)] : [keyOf(key), modRevision, deleted, sizeBytes]))
+        for (const { key, isPrefix, modRevision, deleted, sizeBytes, deletedRevision } of entries)
+          listed.push(
+            JSON.stringify(isPrefix ? [keyOf(key)] : [keyOf(key), modRevision, deleted, sizeBytes, deletedRevision]),
+          )
         from = next.length === 0 ? undefined : keyOf(next)
         if (from !== undefined && entries.length !== listing.limit) t.fail('a short page')
         history.write()

@@ -4,7 +4,7 @@ import { type Key, bytesOfKey, nextLevelLength, prefixEnd } from '../../../base/
 import { messageOf, quoratepb, tombstoneBytes } from '../../../proto/index.js'
 import { CHUNK_ENTRY_BYTES } from '../log/chunk.js'
 import { type KeyIndex, nextKey } from '../keys/key-index.js'
-import type { KeyRecord } from '../keys/key-record.js'
+import { type KeyRecord, KeyState } from '../keys/key-record.js'
 import { LEASE_BYTES_END } from '../keys/revision-chains.js'
 import { REVISION_KEY_BYTES, TOMBSTONE_KEY_BYTES } from '../revision-key.js'
 import type { Steps } from '../slices.js'
@@ -16,7 +16,7 @@ export interface KeyInterval {
   readonly hi: Key
 }
 
-export interface KeyListing extends Pick<quoratepb.KeysRequest, 'folded' | 'deleted' | 'deletedOnly'> {
+export interface KeyListing extends Pick<quoratepb.KeysRequest, 'folded' | 'deleted' | 'deletedOnly' | 'recreated'> {
   readonly prefix: Key
   readonly limit: number
 }
@@ -127,16 +127,31 @@ export class IndexReader {
   }
 
   /** Returns the entry of a key without its name; undefined if it is not listed. */
-  #entryOf(record: KeyRecord, { deleted, deletedOnly }: KeyListing): quoratepb.KeyEntry | undefined {
+  #entryOf(record: KeyRecord, { deleted, deletedOnly, recreated }: KeyListing): quoratepb.KeyEntry | undefined {
+    const deletedRevision = recreated ? this.#deletionBeforeCreation(record) : 0
     let entry: quoratepb.KeyEntry | undefined
     record.visitBefore(this.#revision, Infinity, (modRevision, _sub, sizes) => {
-      if (entry === undefined && (sizes === 0 ? !deleted && !deletedOnly : deletedOnly)) return false
+      if (entry === undefined && (sizes === 0 ? !deleted && !deletedOnly : deletedOnly && deletedRevision === 0))
+        return false
       const isNewest = entry === undefined
-      entry ??= messageOf(quoratepb.KeyEntry, { modRevision, deleted: sizes === 0 })
+      entry ??= messageOf(quoratepb.KeyEntry, { modRevision, deleted: sizes === 0, deletedRevision })
       entry.sizeBytes = sizeOf(sizes)
       return isNewest && sizes === 0
     })
     return entry
+  }
+
+  /** Returns the revision of the last deletion of a key that exists; 0 without one, or if the key does not exist. */
+  #deletionBeforeCreation(record: KeyRecord): number {
+    if (record.deletedAt === 0) return 0
+    const state = new KeyState()
+    if (!record.lookup(this.#revision, state)) return 0
+    let found = 0
+    record.visitBefore(state.create, 0, (revision, _sub, sizes) => {
+      if (sizes === 0) found = revision
+      return false
+    })
+    return found
   }
 }
 

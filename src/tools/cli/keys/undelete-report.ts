@@ -13,6 +13,7 @@ const DELETIONS_MAX = 10_000
 /** Why a key is left alone on purpose, by the outcome in JSON. */
 const SKIPS = {
   exists: 'exists',
+  recreated: 'it was created again, and keeps its new value; "quorate history" shows the old one',
   leased: 'it had a lease, as locks do; --with-lease restores it',
   'lease-ended': 'its lease has ended; --without-lease restores it',
   earlier: 'its deletion began before that of the namespace',

@@ -32,6 +32,8 @@ export interface RestorableKey {
   readonly key: Uint8Array
   /** Revision at which the key was deleted, if known. */
   readonly deletedAt?: number
+  /** Set if the member has listed the key as existing again. */
+  readonly isRecreated?: boolean
   /** Returns the key's last KeyValue; undefined if that is compacted. */
   read(): Promise<mvccpb.KeyValue | undefined>
 }
@@ -48,7 +50,7 @@ export interface UndeleteSource {
   /** Batches of the chosen keys; can be read once. */
   readonly keys: FormerKeys | Iterable<readonly RestorableKey[]>
   /**
-   * Set if `keys` are deleted keys from the member's own history. They are then known to have been absent when listed.
+   * Set if `keys` are deleted keys from the member's own history. Unless `isRecreated`, they were absent when listed.
    */
   readonly deletions?: DeletionRange | undefined
   /** Returns a chosen key as of an earlier revision; undefined if it did not exist, or if that is not known. */
@@ -141,7 +143,7 @@ function chosenDeletion(
 
 const known = (kv: mvccpb.KeyValue): RestorableKey => ({ key: kv.key, read: () => Promise.resolve(kv) })
 
-/** Yields the deleted keys that the member's index still has. */
+/** Yields the keys whose deletion the member's index still has. */
 async function* deletedKeys(
   calls: RetryingCalls,
   selection: ChosenKeys,
@@ -149,14 +151,23 @@ async function* deletedKeys(
   onCompacted: OnCompacted,
 ): FormerKeys {
   const request = new quoratepb.KeysRequest()
-  Object.assign(request, { prefix: selection.key, deletedOnly: true, limit: selection.isPrefix ? PAGE_KEYS : 1 })
+  Object.assign(request, {
+    prefix: selection.key,
+    deletedOnly: true,
+    recreated: true,
+    limit: selection.isPrefix ? PAGE_KEYS : 1,
+  })
   const { first, last } = deletions.preferred ?? deletions
   do {
     const page = await calls.keys(request)
     let { compactRevision } = page
     const keys = page.entries
       .filter(({ key }) => isSelected(selection, key))
-      .map(({ key, modRevision }) => ({ key, changes: [{ revision: modRevision, deleted: true }] }))
+      .map(({ key, deleted, modRevision, deletedRevision }) => ({
+        key,
+        isRecreated: !deleted,
+        changes: [{ revision: deleted ? modRevision : deletedRevision, deleted: true }],
+      }))
     // The page shows only each key's last deletion. If that is after the chosen range, search the key's history.
     const later = keys.filter(({ changes }) => changes[0]!.revision > last)
     await inBatches(later, async ({ key, changes }) => {
@@ -169,9 +180,9 @@ async function* deletedKeys(
         revision = history.revisions.at(-1)!.revision - 1
       }
     })
-    const found = keys.flatMap(({ key, changes }) => {
+    const found = keys.flatMap(({ key, isRecreated, changes }) => {
       const deletedAt = chosenDeletion(changes, deletions)
-      return deletedAt === undefined ? [] : { key, deletedAt, read: () => calls.get(key, deletedAt - 1) }
+      return deletedAt === undefined ? [] : { key, deletedAt, isRecreated, read: () => calls.get(key, deletedAt - 1) }
     })
     if (selection.isPrefix || !found.some(({ deletedAt }) => deletedAt > compactRevision))
       onCompacted(deletions, compactRevision)

@@ -2,7 +2,7 @@
 // overwritten, and an interrupted run can be repeated. Keys are written as they are read, each in a revision of its
 // own. Only Kubernetes objects are collected first, because their order matters.
 
-import { type LeaseId, NO_LEASE, keyOf, quote } from '../../../base/index.js'
+import { type LeaseId, NO_LEASE, equalBytes, keyOf, quote } from '../../../base/index.js'
 import {
   ResourceDirectory,
   type StoredObject,
@@ -176,6 +176,17 @@ function notFound(flags: FlagValues, { key, isPrefix }: ChosenKeys): string {
   return `the snapshot has no ${what}; if it was saved after the deletion, add --to-revision or --deleted-at`
 }
 
+/** Returns undefined if `now` is the deleted value or object itself, as after an earlier run of this command. */
+function recreationOf(
+  last: mvccpb.KeyValue,
+  object: StoredObject | undefined,
+  now: mvccpb.KeyValue,
+): Verdict | undefined {
+  const [uid, uidNow] = [object?.metadata?.uid, object && readMetadata(now.value)?.uid]
+  if (equalBytes(last.value, now.value) || (Boolean(uid) && uid === uidNow)) return undefined
+  return { outcome: 'recreated', warning: object && replacementWarning(object.directory, uid, uidNow) }
+}
+
 class Restorer {
   readonly #calls: RetryingCalls
   readonly #source: UndeleteSource
@@ -242,12 +253,14 @@ class Restorer {
     let isListed = this.#selector?.mayContain(keyOf(key)) ?? true
     try {
       const kv = await restorable.read()
-      if (kv === undefined) verdict = { outcome: 'compacted' }
+      if (kv === undefined) verdict = restorable.isRecreated === true ? undefined : { outcome: 'compacted' }
       else {
         const object = storedObjectOf(keyOf(key), kv.value)
         const place = await this.#placeOf(restorable, object)
         isListed = place === 'inside'
-        if (place !== undefined) verdict = await this.#restoreOrPlan(kv, object, place, deletedAt)
+        const now = place !== undefined && restorable.isRecreated === true ? await this.#calls.get(key) : undefined
+        if (now !== undefined) verdict = recreationOf(kv, object, now)
+        else if (place !== undefined) verdict = await this.#restoreOrPlan(kv, object, place, deletedAt)
         verdict &&= { ...verdict, valueBytes: kv.value.length }
       }
     } catch (error) {
