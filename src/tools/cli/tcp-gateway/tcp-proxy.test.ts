@@ -92,6 +92,20 @@ t.test('avoids an endpoint that has failed until it accepts connections again', 
   t.same([await ask(port, ''), await ask(port, '')].sort(), ['one ', 'two '])
 })
 
+t.test('with no active endpoint left, a client tries the failed ones at once', async (t) => {
+  const [one, two] = [await answering(t, 'one'), await answering(t, 'two')]
+  const stop = (server: Server) => new Promise((resolve) => server.close(resolve))
+  await Promise.all([stop(one.server), stop(two.server)])
+  const { port, lines } = await start(t, [one.port, two.port])
+  for (let i = 0; i < 3; i++) t.equal(await ask(port, '').catch(() => ''), '')
+  t.equal(lines.length, 2, 'only the first failures are logged')
+  const back = await answering(t, 'two', two.port)
+  t.same(await Promise.all([ask(port, 'a'), ask(port, 'b')]), ['two a', 'two b'])
+  await stop(back.server)
+  await answering(t, 'one', one.port)
+  t.equal(await ask(port, 'c'), 'one c', 'also if the last active one fails for this client')
+})
+
 t.test('closes connections without any endpoint, beyond the limit, and after the end', async (t) => {
   const gone = await answering(t, 'gone')
   await new Promise((resolve) => gone.server.close(resolve))

@@ -31,8 +31,8 @@ export class TcpProxy {
   readonly #server: Server
   readonly #reader: ThrottledSocketReader
   readonly #sockets = new Set<Socket>()
-  /** Failed endpoints that are being retried. */
-  readonly #probed = new Set<PooledEndpoint>()
+  /** Dials of failed endpoints in progress. Waiting clients share them. */
+  readonly #probes = new Map<PooledEndpoint, Promise<void>>()
   #retry: Timer | undefined
   #isClosed = false
 
@@ -92,12 +92,27 @@ export class TcpProxy {
     to.on('drain', () => from.resume())
   }
 
-  /** Connects to the first endpoint that accepts. */
+  /**
+   * Connects to the first endpoint that accepts.
+   * Differs: with no active endpoint left, etcd refuses clients until the next retry, even if the members are back.
+   */
   async #dialAny(client: Socket): Promise<Socket | undefined> {
     const { pool, logger, interval } = this.#options
+    const tried = new Set<PooledEndpoint>()
     while (!client.destroyed && !this.#isClosed) {
       const endpoint = pool.pick()
-      if (endpoint === undefined) return undefined
+      if (endpoint === undefined) {
+        const probes = pool.failed.filter((one) => !tried.has(one)).map((one) => this.#probe(one))
+        if (
+          await Promise.any(probes).then(
+            () => true,
+            () => false,
+          )
+        )
+          continue
+        return undefined
+      }
+      tried.add(endpoint)
       try {
         return await this.#dial(endpoint)
       } catch (error) {
@@ -137,23 +152,29 @@ export class TcpProxy {
   #retryFailed(): void {
     const { pool, logger, interval } = this.#options
     for (const endpoint of pool.failed) {
-      if (this.#probed.has(endpoint)) continue
-      this.#probed.add(endpoint)
-      const { address } = endpoint
-      const onTaken = (socket: Socket): void => {
-        socket.destroy()
-        endpoint.isActive = true
-        logger.info('activated', { address })
-      }
-      const onFailed = (error: unknown): void => {
+      if (this.#probes.has(endpoint)) continue
+      this.#probe(endpoint).catch((error: unknown) => {
         if (this.#isClosed) return
         const text = 'failed to activate endpoint (stay inactive for another interval)'
-        logger.warn(text, { address, interval, error: dialError(endpoint, error) })
-      }
-      void this.#dial(endpoint)
-        .then(onTaken, onFailed)
-        .finally(() => this.#probed.delete(endpoint))
+        logger.warn(text, { address: endpoint.address, interval, error: dialError(endpoint, error) })
+      })
     }
+  }
+
+  /** Activates a failed endpoint if it accepts a connection, and otherwise rejects. */
+  #probe(endpoint: PooledEndpoint): Promise<void> {
+    const activate = (socket: Socket): void => {
+      socket.destroy()
+      endpoint.isActive = true
+      this.#options.logger.info('activated', { address: endpoint.address })
+    }
+    const probe =
+      this.#probes.get(endpoint) ??
+      this.#dial(endpoint)
+        .then(activate)
+        .finally(() => this.#probes.delete(endpoint))
+    this.#probes.set(endpoint, probe)
+    return probe
   }
 }
 
