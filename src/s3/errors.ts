@@ -1,5 +1,7 @@
 // Explains errors of an object store and how to fix them.
 
+import { profileFilePaths } from './profile-files.js'
+
 interface ServiceError {
   readonly name?: string
   readonly message?: string
@@ -58,7 +60,7 @@ const reasonOf = (permission: string, error: ServiceError): string => {
     case 'NoSuchBucket':
       return 'no such bucket'
     case 'CredentialsProviderError':
-      return `no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE (${message})`
+      return `no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE to a [section] of ${profileFilePaths().join(' or ')} (${message})`
     case 'ExpiredToken':
     case 'ExpiredTokenException':
     case 'TokenRefreshRequired':

@@ -249,11 +249,14 @@ t.test('credentials for S3', async (t) => {
     Buffer.from(`\ufeff${text}`, 'utf16le'),
     saved(text, seededRandom()).bytes,
     withLatin1Comment(text),
+    text.replace(/^aws_\w+/gm, (name) => name.toUpperCase()),
   ]) {
     writeFileSync(PATH, bytes)
     t.match(await list(), /may not list the bucket/)
   }
   t.same([...signers], ['mine'])
+  writeFileSync(PATH, text.replace('[backup]', ''))
+  t.match(await list(), containing(`a [section] of ${lab.path('none')} or ${PATH} `))
   writeFileSync(PATH, text, 'utf16le')
   t.match(await list(), containing(`${PATH} has zero bytes`))
   truncateSync(PATH, 2 ** 30)
