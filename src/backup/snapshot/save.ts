@@ -60,31 +60,41 @@ export async function* verifySnapshotStream(
 }
 
 /**
- * Returns a function that saves a snapshot stream. `replace` writes a temporary file, syncs it and renames it to
- * `path`. On failure the temporary file is removed, and an older file at `path` stays.
+ * Passes the bytes of a snapshot stream to `write`.
  * @throws WrongChecksum when the last 32 bytes are not the SHA-256 of those before
+ */
+export async function copySnapshot(
+  parts: AsyncIterable<SnapshotPart>,
+  write: (blobs: AsyncIterable<Uint8Array>) => Promise<void>,
+  onProgress?: (share: number) => void,
+): Promise<SavedFile> {
+  let position = 0
+  let version = ''
+  const blobs = async function* (): AsyncGenerator<Uint8Array, void, undefined> {
+    for await (const { blob, remainingBytes, version: reported } of verifySnapshotStream(parts)) {
+      yield blob
+      position += blob.length
+      version ||= reported
+      onProgress?.(position / (position + remainingBytes))
+    }
+  }
+  await write(blobs())
+  return { sizeBytes: position, version }
+}
+
+/**
+ * Returns a function that copies a snapshot stream to a file. `replace` writes a temporary file, syncs it and renames
+ * it to `path`. On failure the temporary file is removed, and an older file at `path` stays.
  */
 const saveThrough =
   (replace: typeof replaceOutput) =>
-  async (
+  (
     fs: FileSystem,
     path: string,
     parts: AsyncIterable<SnapshotPart>,
     onProgress?: (share: number) => void,
-  ): Promise<SavedFile> => {
-    let position = 0
-    let version = ''
-    const blobs = async function* (): AsyncGenerator<Uint8Array, void, undefined> {
-      for await (const { blob, remainingBytes, version: reported } of verifySnapshotStream(parts)) {
-        yield blob
-        position += blob.length
-        version ||= reported
-        onProgress?.(position / (position + remainingBytes))
-      }
-    }
-    await replace(fs, path, (file) => writeBatched(file, blobs()))
-    return { sizeBytes: position, version }
-  }
+  ): Promise<SavedFile> =>
+    copySnapshot(parts, (blobs) => replace(fs, path, (file) => writeBatched(file, blobs)), onProgress)
 
 /** Saves a snapshot for a member. The temporary file is `path`.part, a name that the member recognizes and encrypts. */
 export const saveSnapshot = saveThrough((fs, path, write) => replaceFile(fs, path, write, `${path}.part`))

@@ -10,20 +10,25 @@ import { encryptionKeysFromFlags } from './common/encryption-keys.js'
 import { fileError, isDirectory } from './common/file-error.js'
 import type { FlagValues } from './common/flags.js'
 import { CommandFailed, badArguments } from './common/run.js'
+import { outputTargetOf } from './common/snapshot-output.js'
 
 /** Exit codes of a salvage that wrote its snapshot, but lost data: all losses are listed, or there may be more. */
 const LOSSES_LISTED = 2
 const LOSSES_UNKNOWN = 3
 
 export async function salvage(flags: FlagValues, args: readonly string[]): Promise<void> {
-  const [path] = args
+  const [given] = args
   const dataDir = flags.text('data-dir')
-  if (path === undefined || args.length > 1 || dataDir === '') {
+  if (given === undefined || args.length > 1 || dataDir === '') {
     throw badArguments('snapshot save --salvage expects one argument <filename>, and --data-dir')
   }
   const walDir = flags.text('wal-dir') || walDirIn(memberDirIn(dataDir))
   if (!(await isDirectory(memberDirIn(dataDir))))
     throw new CommandFailed(`${dataDir}: not a data directory of a member`)
+  const target = await outputTargetOf(given)
+  // The findings go to standard output, and a password may be written beside the snapshot.
+  if (target.kind !== 'file') throw badArguments(`a salvage writes only to a regular file, not to ${given}`)
+  const { path } = target
   await checkOutput(path, [dataDir, walDir])
   const print = (line: string): void => void process.stdout.write(`${line}\n`)
   const { revision, sizeBytes, lost, history, doubts } = await salvageDataDir({

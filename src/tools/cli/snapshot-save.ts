@@ -2,7 +2,7 @@ import { errorCode } from '../../base/index.js'
 import { type Endpoints, NO_LEADER, etcdErrorMessage } from '../../client/index.js'
 import { STORE_DIRECTORIES } from '../../env/index.js'
 import { chownToDirectoryOwner, nodeFileSystem, nodeDirectories, systemClock } from '../../host/index.js'
-import { exportEtcdDatabaseIn, outputSnapshot } from '../../backup/snapshot/index.js'
+import { exportEtcdDatabaseIn } from '../../backup/snapshot/index.js'
 import { ALLOW_STALE, etcdserverpb } from '../../proto/index.js'
 import { CONNECTION_FLAGS, openEndpoints, commandTimeoutMs } from './common/connection.js'
 import { ENCRYPTION_KEYS_FLAG } from './common/encryption-keys.js'
@@ -11,6 +11,7 @@ import { errorLineOf } from './common/members.js'
 import { IS_ETCDCTL } from './common/program.js'
 import { ProgressLine } from './common/progress.js'
 import { CommandFailed, Exit, type Subcommand, badArguments, onlyArgument } from './common/run.js'
+import { type SnapshotOutput, openSnapshotOutput } from './common/snapshot-output.js'
 import { GLOBAL_FLAGS, givenEndpoints, serversFromFlags } from './etcdctl/global-flags.js'
 import { salvage } from './snapshot-salvage.js'
 import { memberDirIn, memberPathFilter, walDirIn } from '../../storage/index.js'
@@ -26,6 +27,7 @@ export const save: Subcommand = {
   summary: 'Saves a snapshot of a running member, or of the data directory of a stopped one',
   details:
     'The snapshot has every write that was acknowledged before the command began, unless you give --allow-stale.\n' +
+    'The file may be a pipe, a device, or - for standard output.\n' +
     "With --data-dir alone, it writes etcd's database into that directory, so that etcd can take over the member.\n" +
     'With --salvage, it saves what is readable in a corrupt data directory, and lists what is lost.\n' +
     'A salvage exits with 2 if the listed values are lost, and with 3 if more may be lost.',
@@ -48,7 +50,7 @@ export const save: Subcommand = {
     if (flags.isGiven(ENCRYPTION_KEYS_FLAG.name)) process.stderr.write('Warning: the snapshot is not encrypted\n')
     if (flags.isGiven('data-dir')) return writeEtcdDatabase(flags, args)
     const path = onlyArgument(args, 'snapshot save expects one argument <filename>')
-    if (givenEndpoints(flags).length === 0)
+    if (givenEndpoints(flags).length === 0 && flags.text('discovery-srv') === '')
       throw new CommandFailed('--endpoints is empty', IS_ETCDCTL ? Exit.interrupted : Exit.badArguments)
     const { endpoints: urls, options: connection } = await serversFromFlags(flags)
     if (IS_ETCDCTL && urls.length > 1) {
@@ -61,9 +63,10 @@ export const save: Subcommand = {
     let endpoints: Endpoints | undefined
     try {
       endpoints = openEndpoints(urls, connection, Infinity)
-      const version = await download(endpoints, path, commandTimeoutMs(flags), allowsStale)
-      process.stdout.write(`Snapshot saved at ${path}\n`)
-      if (version !== '') process.stdout.write(`Server version ${version}\n`)
+      const output = await openSnapshotOutput(path)
+      const version = await download(endpoints, path, output, commandTimeoutMs(flags), allowsStale)
+      output.messages.write(`Snapshot saved at ${path}\n`)
+      if (version !== '') output.messages.write(`Server version ${version}\n`)
     } catch (error) {
       const remedy = etcdErrorMessage(error) === NO_LEADER ? `; ${WITHOUT_LEADER}` : ''
       throw new CommandFailed(errorLineOf(error) + remedy, Exit.interrupted)
@@ -73,8 +76,14 @@ export const save: Subcommand = {
   },
 }
 
-/** Saves the snapshot of one member, and returns its version. After a failure it starts anew at the next. */
-async function download(endpoints: Endpoints, path: string, timeoutMs: number, allowsStale: boolean): Promise<string> {
+/** Saves the snapshot of one member, and returns its version. After a failure it starts anew at the next, if it can. */
+async function download(
+  endpoints: Endpoints,
+  path: string,
+  output: SnapshotOutput,
+  timeoutMs: number,
+  allowsStale: boolean,
+): Promise<string> {
   const { MaintenanceService: service, SnapshotRequest } = etcdserverpb
   const { length } = endpoints.urls
   const endMs = performance.now() + timeoutMs
@@ -87,11 +96,11 @@ async function download(endpoints: Endpoints, path: string, timeoutMs: number, a
       const call = { timeoutMs: endMs - performance.now(), ...demands }
       const parts = endpoint.stream(service, service.methods.snapshot, new SnapshotRequest(), call)
       const show = (share: number): void => progress.show(`saving ${path}`, share)
-      return outputSnapshot(nodeFileSystem(), path, parts, show).finally(() => progress.end())
+      return output.save(parts, show).finally(() => progress.end())
     },
     {
       onLost: (error, url) => {
-        if (++failures >= length || url === undefined || performance.now() >= endMs) throw error
+        if (output.isSpent || ++failures >= length || url === undefined || performance.now() >= endMs) throw error
         if (length > 1) process.stderr.write(`Warning: no snapshot from ${url}: ${errorLineOf(error)}\n`)
       },
     },

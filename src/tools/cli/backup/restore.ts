@@ -13,7 +13,6 @@ import {
   asSnapshotStream,
   checkRestoreDirectories,
   restoreState,
-  outputSnapshot,
   type StoredState,
 } from '../../../backup/snapshot/index.js'
 import { planSnapshotFile } from '../../../storage/index.js'
@@ -23,6 +22,7 @@ import { interruptible } from '../common/interruption.js'
 import { BUMP_FLAGS, NEW_MEMBER_FLAGS, type NewMember, newMemberOf, revisionBumpOf } from '../common/new-member.js'
 import { ProgressLine } from '../common/progress.js'
 import { CommandFailed, type Subcommand, badArguments, refuseArguments } from '../common/run.js'
+import { type SnapshotOutput, openSnapshotOutput } from '../common/snapshot-output.js'
 import { FROM_FLAG, openArchiveToRead } from './place.js'
 import { parseRecoveryTarget } from './recovery-target.js'
 import { restoreSummaryText } from './restore-summary.js'
@@ -53,8 +53,11 @@ export const restore: Subcommand = {
     }
     const target = parseRecoveryTarget(flags)
     const bumpRevision = revisionBumpOf(flags)
-    const member = output === '' ? await newMemberOf(flags) : await checkOutput(output)
-    await interruptible((signal) => restorePointInTime(flags, { target, bumpRevision, output, member, signal }))
+    const member = output === '' ? await newMemberOf(flags) : undefined
+    const snapshot = output === '' ? undefined : await openOutput(output)
+    await interruptible((signal) =>
+      restorePointInTime(flags, { target, bumpRevision, output, snapshot, member, signal }),
+    )
   },
 }
 
@@ -63,6 +66,7 @@ interface RestoreRequest {
   readonly bumpRevision: number
   /** Snapshot file to write; empty if `member` is set. */
   readonly output: string
+  readonly snapshot: SnapshotOutput | undefined
   readonly member: NewMember | undefined
   /** Aborts the restore, which then leaves nothing behind. */
   readonly signal: AbortSignal
@@ -70,7 +74,7 @@ interface RestoreRequest {
 
 const restorePointInTime = async (
   flags: FlagValues,
-  { target, bumpRevision, output, member, signal }: RestoreRequest,
+  { target, bumpRevision, output, snapshot, member, signal }: RestoreRequest,
 ): Promise<void> => {
   const logger = openLogger({ level: 'warn', format: 'console', outputs: ['stderr'], rotation: undefined })
   const archive = await Archive.open(stoppableSource(await openArchiveToRead(flags), signal))
@@ -90,13 +94,14 @@ const restorePointInTime = async (
     if (typeof span !== 'string') throw new CommandFailed(span.manual)
     if (member === undefined) {
       const file = await planSnapshotFile((await open(span)).buckets)
-      await outputSnapshot(fs, output, asSnapshotStream(file), show)
+      await snapshot!.save(asSnapshotStream(file), show)
     } else {
       const onProgress = (_step: string, share: number): void => show(share)
       await restoreState({ fs, clock: systemClock, logger, ...member, bumpRevision: 0, onProgress }, () => open(span))
     }
     progress.end()
-    process.stdout.write(restoreSummaryText(point!, output || member!.dataDir))
+    const messages = snapshot?.messages ?? process.stdout
+    messages.write(restoreSummaryText(point!, output || member!.dataDir))
   } catch (error) {
     throw fileError(error, output || member!.dataDir)
   } finally {
@@ -105,11 +110,12 @@ const restorePointInTime = async (
   }
 }
 
-/** Checks the path of `--output`, so that a mistake shows before the archive is read. */
-const checkOutput = async (path: string): Promise<undefined> => {
+/** Checks and opens `--output`, so that a mistake shows before the archive is read. */
+const openOutput = async (path: string): Promise<SnapshotOutput> => {
   const directory = dirname(path)
   if (await isDirectory(path)) {
     throw badArguments(`--output: ${path} is a directory; name a file in it`)
   }
   if (!(await isDirectory(directory))) throw badArguments(`--output: no directory ${directory}`)
+  return openSnapshotOutput(path)
 }
