@@ -141,7 +141,7 @@ await t.test('transactions', async (t) => {
   for (const test of ['mod("a") > "0"', 'value("a") = "x"'])
     await write(t, 'txn', FORMATS, { stdin: `${test}\n\n${requests}` })
   const comparisons = [
-    ...['ver("a") != "1"', 'version("a") < "-1"', 'c("a") = "2"', 'create("no") = "0"', 'm( `a`)  >  "+1" rest'],
+    ...['ver("a") != "1"', 'version("a") < "-1"', 'c("a") = "2"', 'create("no") = "0"', 'm( `a`)  >  "+1" # rest'],
     ...[
       'val("\\x61") = "\\062"',
       'val("a(") = ""',
@@ -157,7 +157,7 @@ await t.test('transactions', async (t) => {
       'put "\\xff\\u00e4\\n" \xfe',
       'put k"a b"',
       'put k "open',
-      'put k "a""b"',
+      'put k "a""#" b',
       'p k -- -v',
       "put k '\\n'",
       'put k "\\q"',

@@ -1,6 +1,7 @@
 // Command lines and variables that users bring along from etcdctl.
 import t from 'tap'
 import { matches } from '#support/match.js'
+import { ProgramThread } from '../../support/own-etcdctl.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { Workbench } from '../../support/workbench.js'
 
@@ -8,6 +9,7 @@ const workbench = new Workbench(t)
 const { endpoint } = await workbench.start('quorate')
 const run = (line: string, env: Record<string, string> = {}) =>
   quorateCommand(workbench, line.split(' '), { ETCDCTL_DIAL_TIMEOUT: '20s', ETCDCTL_COMMAND_TIMEOUT: '60s', ...env })
+const thread = workbench.own(new ProgramThread('quorate'))
 const at = `--endpoints=${endpoint}`
 
 t.test('flags may precede the command', async (t) => {
@@ -37,6 +39,32 @@ t.test("variables set only etcdctl's global flags", async (t) => {
   matches(t, await run('get ab', { ...env, ETCDCTL_WRITE_OUT: 'json' }), { code: 0, stdout: /"count":1/ })
   const save = `snapshot save ${workbench.directory()}/b.db`
   matches(t, await run(save, { ...env, ETCDCTL_DATA_DIR: workbench.directory() }), { code: 0, stdout: /saved/ })
+})
+
+t.test('del deletes a range only with --range', async (t) => {
+  await run(`${at} put billing 1`)
+  const refusal = { code: 128, stderr: /would delete all keys from "b" up to "c": add --range/ }
+  matches(t, await run(`${at} del b c`), refusal)
+  matches(t, await thread.run({ args: [at, 'txn'], stdin: '\ndel b c\n\n\n' }), refusal)
+  matches(t, await run(`${at} del b c --range`), { code: 0, stdout: '1\n' })
+})
+
+t.test('empty endpoints do not mean the local member', async (t) => {
+  const local = {
+    ETCD_LISTEN_CLIENT_URLS: `http://${endpoint}`,
+    ETCDCTL_DIAL_TIMEOUT: '20s',
+    ETCDCTL_COMMAND_TIMEOUT: '60s',
+  }
+  const attempt = (line: string, env = {}) => thread.run({ args: line.split(' '), env: { ...local, ...env } })
+  const refusal = { code: 128, stderr: /^Error: --endpoints is empty/m }
+  for (const command of ['del a', 'member list', 'status', 'leave', 'du', 'top', 'undelete a', 'backup dismiss 0123abcd']) {
+    matches(t, await attempt(`${command} --endpoints=`), refusal, command)
+    matches(t, await attempt(command, { ETCDCTL_ENDPOINTS: '' }), refusal, `${command}, by the variable`)
+  }
+  matches(t, await attempt('del a --endpoints=,'), refusal)
+  matches(t, await attempt('get a', { ETCDCTL_ENDPOINTS: '' }), { stderr: /^Warning: ETCDCTL_ENDPOINTS is empty/ })
+  matches(t, await attempt(`get a ${at}`, { ETCDCTL_ENDPOINTS: '' }), { code: 0, stderr: '' })
+  matches(t, await attempt('get a'), { code: 0 })
 })
 
 t.test('a variable with an invalid value gets a warning, and a valid U+FFFD none', async (t) => {

@@ -119,7 +119,7 @@ export class FlagValues {
 
 /**
  * Parses a command line. With `environment`, variables `<PREFIX>_<FLAG_NAME>` set flags too: all, or those in `names`.
- * A flag overrides its variable; with `isExclusive`, giving both is an error.
+ * A flag overrides its variable; with `isEtcdctl`, giving both is an error.
  */
 export const parseFlags = (
   known: readonly Flag[],
@@ -128,7 +128,7 @@ export const parseFlags = (
     readonly prefix: string
     readonly variables: Readonly<Record<string, string | undefined>>
     readonly names?: ReadonlySet<string> | undefined
-    readonly isExclusive?: boolean
+    readonly isEtcdctl?: boolean
   },
 ): ParsedFlags => {
   const texts = new Map(known.map(({ name, value }) => [name, value]))
@@ -143,9 +143,11 @@ export const parseFlags = (
     const variable = `${environment!.prefix}_${name.toUpperCase().replaceAll('-', '_')}`
     const text = environment!.variables[variable]
     if (text === undefined || environment!.names?.has(name) === false) continue
-    // For etcdctl an empty variable is an unset one, and deployments rely on that.
-    if (text !== '' || !ETCDCTL_FLAGS.has(name)) sources.set(name, variable)
-    if (text === '') continue
+    // For etcdctl an empty variable is an unset one, and deployments rely on that. Under other names, empty endpoints
+    // count as given: a script's failed lookup must not send the command to the local member.
+    const isGiven = text !== '' || (name === 'endpoints' && environment!.isEtcdctl !== true)
+    if (isGiven || !ETCDCTL_FLAGS.has(name)) sources.set(name, variable)
+    if (!isGiven) continue
     const problem = valueError(kind, text)
     // Like etcdctl, tolerate an invalid value for a global flag: a boolean becomes false, others keep their default.
     // Such variables occur in practice, for example ETCDCTL_DEBUG=yes.
@@ -195,7 +197,7 @@ export const parseFlags = (
       const shown = flag.short === undefined ? `--${flag.name}` : `-${flag.short}, --${flag.name}`
       return wrong(`invalid argument ${quote(text)} for "${shown}" flag: ${problem}`)
     }
-    if (environment?.isExclusive === true && given.has(flag.name) && !named.has(flag.name))
+    if (environment?.isEtcdctl === true && given.has(flag.name) && !named.has(flag.name))
       return wrong(`conflicting environment variable ${sources.get(flag.name)}: unset it, or leave out --${flag.name}`)
     texts.set(flag.name, text)
     if (named.has(flag.name)) given.get(flag.name)!.push(text)
@@ -205,7 +207,7 @@ export const parseFlags = (
   }
   const flags = new FlagValues(texts, given, named, dashAt)
   const warnings = known.flatMap(({ name, value, isZeroAbsent }) => {
-    const isEmpty = !flags.isGiven(name) || (value === '' && flags.texts(name).includes(''))
+    const isEmpty = !flags.isGiven(name) || ((value === '' || !named.has(name)) && flags.texts(name).includes(''))
     const state = isEmpty ? 'empty' : isZeroAbsent === true && flags.count(name) === 0 ? '0' : undefined
     return sources.has(name) && state !== undefined ? `${sources.get(name)} is ${state}, as from an unset variable` : []
   })

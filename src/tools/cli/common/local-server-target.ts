@@ -4,6 +4,7 @@ import type { Endpoints } from '../../../client/index.js'
 import { localServerCertAndKey, localServerUrl } from '../health.js'
 import { type CliConnectionOptions, connectionFromFlags, openEndpoints, commandTimeoutMs } from './connection.js'
 import type { FlagValues } from './flags.js'
+import { badArguments } from './run.js'
 import { readCaBundle } from '../../../trust/index.js'
 
 const LISTENERS = ['ETCD_LISTEN_CLIENT_URLS']
@@ -23,12 +24,16 @@ export interface LocalServerTarget {
  * Like `quorate health`, presents the server's own certificate if the flags name none. The server's certificate is not
  * verified, since it need not name the loopback address. Other members are verified with the server's CA; without a
  * CA, they get no password or token.
+ * @throws CommandFailed if `--endpoints` is given, which callers leave to this function only if it is empty
  */
 export const localServerTarget = (
   connection: CliConnectionOptions,
   flags: FlagValues,
   env: NodeJS.ProcessEnv = process.env,
 ): LocalServerTarget => {
+  // The local server may belong to another cluster than the one that an unset variable was to name.
+  if (flags.isGiven('endpoints'))
+    throw badArguments('--endpoints is empty: name a member, or omit both it and ETCDCTL_ENDPOINTS for the local one')
   const endpoint = localServerUrl(env, LISTENERS)
   const others = { ...connection, given: [endpoint] }
   const isSecure = /^(?:http|unix)s:/.test(endpoint)

@@ -107,7 +107,7 @@ export const runSubcommand = async (
   const { environment: prefix } = command
   const names = command.hasAllVariables === true ? undefined : ETCDCTL_FLAGS
   const environment =
-    prefix === undefined ? undefined : { prefix, variables: process.env, names, isExclusive: IS_ETCDCTL }
+    prefix === undefined ? undefined : { prefix, variables: process.env, names, isEtcdctl: IS_ETCDCTL }
   const { flags: own, globalFlags = [] } = command
   const further = globalFlags.filter((flag) => !own.some(({ name }) => name === flag.name))
   if (isCompletionRequest(words)) {

@@ -112,7 +112,7 @@ export const del = defineCommand('del', {
   run: async (context, args) => {
     const request = requests.delRequest(context.flags, args)
     if (!IS_ETCDCTL) printerOf(context.format, 'del')
-    await requests.pauseBeforeDelete(context.flags, args)
+    await requests.guardRangeDelete(context.flags, args)
     await context.show('del', await context.call(KVService, methods.deleteRange, request))
   },
 })
@@ -142,7 +142,7 @@ export const txn = defineCommand('txn', {
     }
     const operationOf = async (line: string): Promise<pb.RequestOp> => {
       const { operation, flags, args } = parseRequest(line)
-      if (operation.requestDeleteRange !== undefined) await requests.pauseBeforeDelete(flags, args)
+      if (operation.requestDeleteRange !== undefined) await requests.guardRangeDelete(flags, args)
       return operation
     }
     const compare = await part('compares:', parseComparison)

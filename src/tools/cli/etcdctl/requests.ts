@@ -43,7 +43,7 @@ export const DEL_FLAGS: readonly Flag[] = [
   PREFIX_FLAG,
   FROM_KEY_FLAG,
   boolFlag('prev-kv', 'print the deleted keys and values'),
-  boolFlag('range', 'as etcdctl, delete up to range_end without a pause of 2 seconds'),
+  boolFlag('range', 'delete all keys up to range_end; without it, etcdctl waits 2 seconds and quorate refuses'),
 ]
 
 /** Reads the arguments `key [range_end]`. */
@@ -150,10 +150,14 @@ export const delRequest = (flags: FlagValues, args: readonly string[]): pb.Delet
     prevKv: flags.isOn('prev-kv'),
   })
 
-/** Gives the user of etcdctl time to interrupt `del a b`, which is often meant for two keys. */
-export async function pauseBeforeDelete(flags: FlagValues, [key, end]: readonly string[]): Promise<void> {
-  if (!IS_ETCDCTL || key === undefined || end === undefined || flags.isOn('range')) return
+/**
+ * Refuses `del a b` without `--range`, since it is often meant for two keys. As etcdctl, only leaves time to interrupt.
+ * @throws CommandFailed
+ */
+export async function guardRangeDelete(flags: FlagValues, [key, end]: readonly string[]): Promise<void> {
+  if (key === undefined || end === undefined || flags.isOn('range')) return
   const range = `from ${quote(key)} up to ${quote(end)}`
+  if (!IS_ETCDCTL) throw badArguments(`this would delete all keys ${range}: add --range, or delete one key at a time`)
   process.stderr.write(
     `Warning: deleting all keys ${range} in 2 seconds. Interrupt to cancel; --range does not wait.\n`,
   )

@@ -68,6 +68,15 @@ t.test('a comparison names its target, operator and value', async (t) => {
   throws(t, () => parseComparison('mod("a") >= "1"'), { message: /^malformed comparison/ })
 })
 
+t.test('only a comment may follow a comparison or a request', async (t) => {
+  for (const rest of [' && mod("b") > "0"', ' ||', ', mod("b") > "0"', '0', '"b"'])
+    throws(t, () => parseComparison(`mod("a") > "1"${rest}`), { message: /^text after the comparison/, exitCode: 3 })
+  for (const line of ['put a 1 && put b 2', 'put a two words', 'get a && get b', 'del a b c', 'put a is #fff'])
+    throws(t, () => parseRequest(line), { message: /^text after the request/, exitCode: 3 })
+  t.strictSame(parseComparison('mod("a") > "1" # it exists'), parseComparison('mod("a") > "1"'))
+  t.strictSame(parseRequest('put a 1 # the first').operation, parseRequest('put a 1').operation)
+})
+
 t.test('words end at spaces, unless they start with a quote', async (t) => {
   t.strictSame(splitQuotedWords(`a"b c" "d \\"e" 'f \\n' "open`), ['a"b', 'c"', 'd "e', 'f \\n', 'open'])
   t.equal(splitQuotedWords('"\\ud800"'), undefined)

@@ -2,6 +2,9 @@
 //
 //   comparison   TARGET("key") OPERATOR "value"     for example mod("a") > "0"
 //   request      get, put or del with flags and arguments, which may be quoted
+//
+// Differs: etcdctl ignores the rest of a line, and so writes without a condition or request that follows `&&`. Here
+// only a comment may follow.
 
 import { encodeLosslessText, etcdserverpb as pb, messageOf } from '../../../proto/index.js'
 import { type FlagValues, parseFlags } from '../common/flags.js'
@@ -28,8 +31,7 @@ const TARGETS = new Map<string, number>(
 )
 const OPERATORS = new Map<string, number>(Object.entries({ '=': EQUAL, '!=': NOT_EQUAL, '>': GREATER, '<': LESS }))
 const STRING = `(${QUOTED_STRING_PATTERN}|\`[^\`]*\`)`
-/** As in etcdctl, text after the value is ignored. */
-const COMPARISON = new RegExp(String.raw`^(\w+)\(\s*${STRING}\)\s+(\S+)\s+${STRING}`, 's')
+const COMPARISON = new RegExp(String.raw`^(\w+)\(\s*${STRING}\)\s+(\S+)\s+${STRING}\s*(.*)`, 's')
 const FLAGS = { get: requests.GET_FLAGS, put: requests.PUT_FLAGS, del: requests.DEL_FLAGS }
 
 const invalid = (message: string): CommandFailed => new CommandFailed(message, Exit.badInput)
@@ -40,11 +42,13 @@ const invalid = (message: string): CommandFailed => new CommandFailed(message, E
  * @throws CommandFailed
  */
 export function parseComparison(line: string): pb.Compare {
-  const [, name = '', quotedKey = '', operator = '', quotedValue = ''] = COMPARISON.exec(line) ?? []
+  const [, name = '', quotedKey = '', operator = '', quotedValue = '', rest = ''] = COMPARISON.exec(line) ?? []
   const [target, result] = [TARGETS.get(name), OPERATORS.get(operator)]
   const [key, value] = [unquote(quotedKey), unquote(quotedValue)]
   if (target === undefined || result === undefined || key === undefined || value === undefined)
     throw invalid(`malformed comparison: ${line}; one looks like mod("key") > "0"`)
+  if (rest !== '' && !rest.startsWith('#'))
+    throw invalid(`text after the comparison: ${line}; give each its own line, and all must hold`)
   const compare = messageOf(pb.Compare, { target, result, key: encodeLosslessText(key) })
   if (target === VALUE) return Object.assign(compare, { value: encodeLosslessText(value) })
   const number = parseGoInt64(value, target === LEASE ? 16 : 10, 'Int')
@@ -67,7 +71,9 @@ export function parseRequest(line: string): RequestLine {
   const name = commandNamed(word, ['get', 'put', 'del'] as const)
   const parsed = name === undefined || words.length === 0 ? undefined : parseFlags(FLAGS[name], words)
   if (parsed?.kind !== 'ok') throw invalid(`invalid txn request: ${line}`)
-  const { flags, args } = parsed
+  const [{ flags }, args] = [parsed, parsed.args.slice(0, 2)]
+  if (parsed.args.length > 2 && parsed.args[2] !== '#')
+    throw invalid(`text after the request: ${line}; give each its own line, and quote a value that has spaces`)
   const operation = new pb.RequestOp()
   if (name === 'get') operation.requestRange = requests.getRequest(flags, args)
   else if (name === 'del') operation.requestDeleteRange = requests.delRequest(flags, args)
