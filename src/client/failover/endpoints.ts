@@ -230,6 +230,8 @@ export class Endpoints {
     signal?.throwIfAborted()
     this.#closed.signal.throwIfAborted()
     const { links, inUse } = this.#servers
+    // The race below costs half as much CPU time as a whole call.
+    if (inUse.isConnected?.() === true) return inUse
     const at = links.indexOf(inUse)
     const decided = new AbortController()
     let isConnected = false

@@ -179,6 +179,10 @@ export class GrpcLink implements Link {
     throw failure?.code === Code.unavailable ? this.#notConnected(failure.details) : this.#noAnswer()
   }
 
+  isConnected(): boolean {
+    return this.#channel.isConnected
+  }
+
   connection(): object | undefined {
     return this.#channel.sockets.at(-1)
   }

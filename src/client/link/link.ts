@@ -57,6 +57,8 @@ export interface Link {
    * @throws NotSent
    */
   dial?(timeoutMs: number, redials: boolean): Promise<void>
+  /** Tells whether there is a connection, without starting one. */
+  isConnected?(): boolean
   /** Returns an opaque identity of the newest connection, by which callers can detect a reconnect. */
   connection?(): object | undefined
   /** Returns a number that changes whenever bytes arrive. */

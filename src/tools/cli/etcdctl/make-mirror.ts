@@ -1,10 +1,10 @@
 // `make-mirror`: copies keys to another cluster, and then their changes.
 //
-// It reads the keys at one revision, page by page, and puts each. Then it watches from the next revision, and writes
-// each revision as a transaction. One write is in flight at a time, which keeps their order. A write whose outcome is
-// unknown ends the command, as in etcdctl: if it were repeated, the first one could still arrive after later changes.
+// It reads the keys at one revision, page by page, and puts them in batches. Then it watches from the next revision, and
+// writes each revision as a transaction. One write is in flight at a time, which keeps their order. A write whose outcome
+// is unknown ends the command, as in etcdctl: if it were repeated, the first one could still arrive after later changes.
 
-import { concatBytes } from '../../../base/index.js'
+import { concatBytes, errorText } from '../../../base/index.js'
 import {
   type Endpoint,
   EtcdError,
@@ -45,6 +45,10 @@ const REPORT_MS = 30_000
 const BACKLOG_BYTES = 64 * 1024 * 1024
 /** Memory that a waiting change takes beside its key and value. */
 const EVENT_BYTES = 1024
+/** A batch of existing keys ends at this size, far below the usual limit of a request. */
+const BATCH_BYTES = 256 * 1024
+/** Matches the refusals that a smaller batch may avoid. By text, because etcd's proxy drops their codes. */
+const TOO_MUCH = /too many operations|too large|larger than max|limit ".*" exceeded/
 /** Global flags that apply to both clusters, and those that the destination has with the prefix `dest-`. */
 const SHARED_FLAGS = [
   ...['command-timeout', 'dial-timeout', 'keepalive-time', 'keepalive-timeout'],
@@ -62,7 +66,7 @@ export const makeMirror = defineCommand('make-mirror', {
     textFlag('dest-prefix', '', 'prefix that replaces --prefix at the destination'),
     boolFlag('no-dest-prefix', 'remove --prefix at the destination'),
     intFlag('rev', '0', 'copy only the changes from this revision on'),
-    uintFlag('max-txn-ops', '128', 'most changes in one transaction; 0 means any number'),
+    uintFlag('max-txn-ops', '128', 'most keys or changes in one transaction; 0 means any number'),
     textFlag('dest-cacert', '', '--cacert for the destination'),
     textFlag('dest-cert', '', '--cert for the destination'),
     textFlag('dest-key', '', '--key for the destination'),
@@ -85,7 +89,7 @@ export const makeMirror = defineCommand('make-mirror', {
       await mirror.copyChanges(startOf(context.flags) ?? (await mirror.copyKeys()) + 1)
     } catch (error) {
       if (!(error instanceof CommandFailed)) throw error
-      throw new CommandFailed(`${error.message}. ${adviceAfter(error, mirror.nextRevision, prefixes)}`, error.exitCode)
+      throw new CommandFailed(`${error.message}. ${adviceAfter(error, mirror.nextRevision)}`, error.exitCode)
     } finally {
       clearInterval(report)
     }
@@ -101,12 +105,11 @@ interface Prefixes {
   readonly to: string
 }
 
-function adviceAfter({ message, cause }: Error, nextRevision: number | undefined, { from, to }: Prefixes): string {
+function adviceAfter({ message, cause }: Error, nextRevision: number | undefined): string {
   if (nextRevision === undefined) return 'Not all keys are copied: start it again'
   if (message.includes(COMPACTED))
     return `It cannot resume from revision ${nextRevision}. Without --rev it copies all keys again, but no missed deletion`
-  const keepsPrefix = IS_ETCDCTL && from !== '' && from === to
-  const flags = `--rev=${nextRevision}${keepsPrefix ? ` --dest-prefix=${to}` : ''}`
+  const flags = `--rev=${nextRevision}`
   if (causeOf(cause) !== 'restored') return `Resume with ${flags}`
   return `Delete the copied keys, and start it without --rev. Only if the source has lost no change, resume with ${flags}`
 }
@@ -115,11 +118,8 @@ function prefixesOf(flags: FlagValues): Prefixes {
   const [from, to, isRemoved] = [flags.text('prefix'), flags.text('dest-prefix'), flags.isOn('no-dest-prefix')]
   if (isRemoved && to !== '')
     throw badArguments('`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one')
-  if (isRemoved || to !== '' || from === '') return { from, to }
-  // Differs: with --rev and no --dest-prefix, etcdctl strips the prefix. That is kept only under the name etcdctl.
-  if (!IS_ETCDCTL || startOf(flags) === undefined) return { from, to: from }
-  process.stderr.write('Warning: with --rev, keys lose their --prefix at the destination. --dest-prefix keeps it.\n')
-  return { from, to }
+  // Differs: with --rev and no --dest-prefix, etcdctl strips the prefix, and so overwrites other keys.
+  return { from, to: isRemoved || to !== '' ? to : from }
 }
 
 /** Returns a `CommandContext` for the destination cluster, by translating the `--dest-*` flags to global flags. */
@@ -225,6 +225,8 @@ class Mirror {
   readonly #oldPrefixBytes: number
   readonly #newPrefix: Uint8Array
   readonly #operationsMax: number
+  /** Most existing keys in one transaction. */
+  #batchMax: number
   /** The source's id, and the highest revision that it has shown. */
   #position = NO_HISTORY_POSITION
 
@@ -234,7 +236,7 @@ class Mirror {
     this.#range = rangeOf('make-mirror', [from], true)
     this.#oldPrefixBytes = encodeLosslessText(from).length
     this.#newPrefix = encodeLosslessText(to)
-    this.#operationsMax = operationsMax || Infinity
+    this.#operationsMax = this.#batchMax = operationsMax || Infinity
   }
 
   /** Returns the revision that was copied. */
@@ -247,12 +249,31 @@ class Mirror {
     while (!pages.isDone) {
       const page = await pages.next(false)
       if (this.#position === NO_HISTORY_POSITION) this.#position = historyPositionOf(page)
-      for (const kv of page.kvs) {
-        await this.#destination.call(KVService.methods.put, { key: this.#keyOf(kv), value: valueOf(kv) })
-        this.copied++
-      }
+      for (let pos = 0; pos < page.kvs.length;) pos += await this.#putBatch(page.kvs, pos)
     }
     return pages.revision
+  }
+
+  /**
+   * Writes some of `kvs` from `pos` on, and returns their number: 0 if the destination takes only smaller batches.
+   * Differs: etcdctl makes a call, and so a revision, for each key.
+   */
+  async #putBatch(kvs: readonly Uint8Array[], pos: number): Promise<number> {
+    let count = 1
+    for (let bytes = kvs[pos]!.length; count < this.#batchMax && pos + count < kvs.length; count++)
+      if ((bytes += kvs[pos + count]!.length) > BATCH_BYTES) break
+    const success = kvs.slice(pos, pos + count).map((kv) => this.#putOf(kv))
+    try {
+      // A lone key may fit the limit of a request only without the transaction around it.
+      if (count === 1) await this.#destination.call(KVService.methods.put, success[0]!.requestPut!)
+      else await this.#destination.call(KVService.methods.txn, { success })
+    } catch (error) {
+      if (count === 1 || !TOO_MUCH.test(errorText(error))) throw error
+      this.#batchMax = Math.floor(count / 2)
+      return 0
+    }
+    this.copied += count
+    return count
   }
 
   /** Copies changes until an error occurs. If the source fails, the changes received so far are still written. */
@@ -327,10 +348,14 @@ class Mirror {
   }
 
   #operationOf(event: Event): pb.RequestOp {
-    const key = this.#keyOf(event.kv!)
-    return eventTypeText(event) === 'PUT'
-      ? messageOf(pb.RequestOp, { requestPut: messageOf(pb.PutRequest, { key, value: valueOf(event.kv!) }) })
-      : messageOf(pb.RequestOp, { requestDeleteRange: messageOf(pb.DeleteRangeRequest, { key }) })
+    if (eventTypeText(event) === 'PUT') return this.#putOf(event.kv!)
+    const requestDeleteRange = messageOf(pb.DeleteRangeRequest, { key: this.#keyOf(event.kv!) })
+    return messageOf(pb.RequestOp, { requestDeleteRange })
+  }
+
+  #putOf(keyValue: Uint8Array): pb.RequestOp {
+    const requestPut = messageOf(pb.PutRequest, { key: this.#keyOf(keyValue), value: valueOf(keyValue) })
+    return messageOf(pb.RequestOp, { requestPut })
   }
 
   #keyOf(keyValue: Uint8Array): Uint8Array {
