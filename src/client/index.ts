@@ -11,6 +11,7 @@ export { type ClientEvent, EtcdError, type EtcdClient } from './api.js'
 export { connectWith } from './connect.js'
 export { checkedCloseOptions } from './requests/options.js'
 export { LinkedClient } from './etcd-client.js'
+export type { ClientLease } from './operations/lease.js'
 export { ServerChannel } from './channel/channel.js'
 export {
   type Link,

@@ -8,27 +8,53 @@ import { type IOType, spawn } from 'node:child_process'
 import { constants } from 'node:os'
 import { environmentBytes } from './inheritance.js'
 import { keepOnExec, spawnProgram, waitStatus } from './libc.js'
+import { endProcessTree } from './process-tree.js'
 
 /** Interval of polling for the child's exit. SIGCHLD alone is not enough, because a worker thread gets no signals. */
 const CHECK_MS = 500
 
 export type ProgramEnd = { readonly code: number } | { readonly signal: string }
 
+interface StartedProgram {
+  /** Undefined if the program did not start. */
+  readonly pid: number | undefined
+  readonly end: Promise<ProgramEnd>
+}
+
 /**
  * Runs the command `words` until it exits. It shares stdout, stderr and `descriptors` with this process, but not stdin.
+ * If the signal of `stop` aborts meanwhile, `endProcessTree` ends the program, and the result waits for that.
  * @throws Error with the `code` of the system if it does not start
  */
-export function runChildProgram(
+export async function runChildProgram(
   words: readonly string[],
   env: NodeJS.ProcessEnv,
   descriptors: readonly number[],
+  stop?: { readonly signal: AbortSignal; readonly graceMs: number },
 ): Promise<ProgramEnd> {
+  const { pid, end } = start(words, env, descriptors)
+  if (stop === undefined || pid === undefined) return end
+  let hasEnded = false
+  let stopped: Promise<void> | undefined
+  const onAbort = (): void => void (stopped = endProcessTree(pid, () => hasEnded, stop.graceMs))
+  if (stop.signal.aborted) onAbort()
+  else stop.signal.addEventListener('abort', onAbort)
+  try {
+    return await end
+  } finally {
+    hasEnded = true
+    stop.signal.removeEventListener('abort', onAbort)
+    await stopped
+  }
+}
+
+function start(words: readonly string[], env: NodeJS.ProcessEnv, descriptors: readonly number[]): StartedProgram {
   const shared = [1, 2, ...descriptors]
   shared.forEach(keepOnExec)
   // `posix_spawn` would silently cut an argument at a zero byte. Leave such a command to Node.js, which refuses it.
   const args = words.some((word) => word.includes('\0')) ? undefined : words.map((word) => Buffer.from(word))
   const pid = args && spawnProgram(args, environmentBytes(env))
-  return pid === undefined ? runByNode(words, env, shared) : endOf(pid)
+  return pid === undefined ? runByNode(words, env, shared) : { pid, end: endOf(pid) }
 }
 
 function endOf(pid: number): Promise<ProgramEnd> {
@@ -53,13 +79,13 @@ function runByNode(
   [name = '', ...args]: readonly string[],
   env: NodeJS.ProcessEnv,
   shared: readonly number[],
-): Promise<ProgramEnd> {
+): StartedProgram {
   const stdio = Array.from({ length: Math.max(...shared) + 1 }, (_, fd): IOType | number =>
     shared.includes(fd) ? fd : 'ignore',
   )
-  return new Promise((resolve, reject) => {
-    spawn(name, args, { env, stdio })
-      .once('error', reject)
-      .once('exit', (code, signal) => resolve(code === null ? { signal: signal! } : { code }))
+  const child = spawn(name, args, { env, stdio })
+  const end = new Promise<ProgramEnd>((resolve, reject) => {
+    child.once('error', reject).once('exit', (code, signal) => resolve(code === null ? { signal: signal! } : { code }))
   })
+  return { pid: child.pid, end }
 }

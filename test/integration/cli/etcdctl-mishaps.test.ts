@@ -1,11 +1,12 @@
 // Commands of etcdctl whose cluster changes under them.
+import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
 import { matches } from '#support/match.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { relayTo } from '../embed/relay.js'
-import { Operator } from '../inspect/support.js'
+import { Operator, fill } from '../inspect/support.js'
 
 const workbench = new Workbench(t)
 const server = await workbench.start('quorate', { flags: ['--bcrypt-cost=4'] })
@@ -27,6 +28,71 @@ t.test('lock neither reports nor uses a lock that is already lost', async (t) =>
     t.same([(await lock.exited).code, lock.stdout], [1, ''])
     t.match(lock.stderr, /session expired: the key mutex\/\w+ is gone/)
   }
+})
+
+const ON_LINUX = { skip: process.platform !== 'linux' && 'it needs Linux' }
+
+/** Runs `script` under a lock, in a shell that another one waits for. Resolves once the script has set its `trap`. */
+async function holding(name: string, trap: string, endpoint = server.endpoint) {
+  const script = `trap '${trap}' TERM; echo $$; for i in $(seq 600); do sleep 0.1; done`
+  const child = new Operator(workbench, endpoint).spawn([
+    'lock',
+    name,
+    '--',
+    'sh',
+    '-c',
+    'sh -c "$0"; echo next',
+    script,
+  ])
+  const [pid] = await waitFor('the program', () => /^\d+/.exec(child.stdout) ?? false)
+  const isRunning = (): boolean => {
+    try {
+      return !readFileSync(`/proc/${pid}/stat`, 'latin1').includes(') Z ')
+    } catch {
+      return false
+    }
+  }
+  return { child, isRunning, kv: (await client.getPrefix(`${name}/`))[0]! }
+}
+
+t.test('lock ends its program and what that has started when the lock is lost, and fails', ON_LINUX, async (t) => {
+  const [deleted, revoked] = await Promise.all([holding('deleted', 'echo term; exit 0'), holding('revoked', '')])
+  await client.delete(deleted.kv.key)
+  await operator.run('lease', 'revoke', revoked.kv.key.split('/')[1]!)
+  for (const [{ child, isRunning }, stdout] of [
+    [deleted, /^\d+\nterm\n$/],
+    [revoked, /^\d+\n$/],
+  ] as const) {
+    matches(t, { ...(await child.exited), stdout: child.stdout }, { code: 1, stdout })
+    t.match(child.stderr, /^Error: the lock is lost: /m)
+    await waitFor('the end of the program', () => !isRunning(), { timeoutMs: 10_000 })
+  }
+})
+
+t.test('a holder that is cut off ends its program before the lock passes on', ON_LINUX, async (t) => {
+  const relay = workbench.own(await relayTo(server.url))
+  const { child, kv } = await holding('cut', 'echo term; exit 0', relay.endpoint)
+  relay.hang()
+  await waitFor('SIGTERM', () => child.stdout.includes('term'))
+  t.ok(await client.get(kv.key))
+  matches(t, await child.exited, { code: 1 })
+})
+
+t.test('make-mirror copies existing keys in batches that the destination takes', async (t) => {
+  const flags = ['--max-txn-ops=20', '--max-request-bytes=30000']
+  const destination = await workbench.start('quorate', { flags })
+  const copy = await new Operator(workbench, destination.endpoint).connect()
+  await fill(client, 200, (i) => `many/a${i}`, 'v')
+  await fill(client, 10, (i) => `many/b${i}`, 'v'.repeat(20_000))
+  const mirror = operator.spawn(['make-mirror', '--prefix=many/', destination.endpoint])
+  await waitFor('the copy', async () => (await copy.count('many/')) === 210, { detail: () => mirror.stderr })
+  const [found, expected] = await Promise.all([copy.getPrefix('many/'), client.getPrefix('many/')])
+  t.same(
+    found.map(({ key, value }) => [key, value]),
+    expected.map(({ key, value }) => [key, value]),
+  )
+  t.ok(found.at(-1)!.modRevision < 50, `${found.at(-1)!.modRevision} revisions`)
+  await mirror.kill()
 })
 
 t.test('make-mirror stops when its source has another history', async (t) => {

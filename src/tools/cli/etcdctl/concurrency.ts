@@ -1,7 +1,7 @@
 // The commands `lock` and `elect`. They use the Node.js client's locks and elections, whose keys match etcdctl's.
 
 import { type LeaseId, errorText } from '../../../base/index.js'
-import { type EtcdClient, LinkedClient, ServerChannel } from '../../../client/index.js'
+import { type ClientLease, type EtcdClient, LinkedClient, ServerChannel } from '../../../client/index.js'
 import { stayAwake } from '../../../host/index.js'
 import { etcdserverpb as pb, messageOf, mvccpb } from '../../../proto/index.js'
 import { linkTo, commandTimeoutMs } from '../common/connection.js'
@@ -15,6 +15,8 @@ const { KVService } = pb
 
 /** TTL of an election's lease, and of a lock's if `--ttl` is not positive. */
 const SESSION_SECONDS = 60
+/** Share of the TTL by which a holder that reaches no member gives up, so that it ends before a successor starts. */
+const MARGIN = 1 / 5
 
 type Turn = Pick<Awaited<ReturnType<EtcdClient['lock']>>, 'key' | 'signal' | 'ended'>
 
@@ -49,6 +51,12 @@ async function withClient(
   await client.close({ revokeLeases: true })
 }
 
+async function openSession(client: EtcdClient, ttl: number, signal: AbortSignal): Promise<ClientLease> {
+  const lease = (await client.lease(ttl, { signal })) as ClientLease
+  lease.keepMargin(MARGIN)
+  return lease
+}
+
 const read = (context: CommandContext, key: string): Promise<Reply<pb.RangeResponse>> =>
   context.call(KVService, KVService.methods.range, { key: Buffer.from(key) })
 
@@ -75,22 +83,22 @@ export const lock = defineCommand('lock', {
   count: [1, Infinity],
   summary: 'Holds a lock while a program runs, or until the command is stopped',
   details:
-    "The program gets ETCD_LOCK_KEY and ETCD_LOCK_REV. Its flags must follow --, and its exit code is the command's.",
+    "The program gets ETCD_LOCK_KEY and ETCD_LOCK_REV. Its flags must follow --, and its exit code is the command's.\n" +
+    'If the lock is lost, the program gets SIGTERM, and SIGKILL a fifth of --ttl later. The command then exits with 1.',
   flags: [intFlag('ttl', '10', 'seconds for which the lock outlives a lost holder')],
   run: (context, [name = '', ...program]) => {
     const runner = programRunner()
     return withClient(context, async (client, signal) => {
       const ttl = context.flags.count('ttl')
-      const lease = await client.lease(ttl > 0 ? ttl : SESSION_SECONDS, { signal })
+      const lease = await openSession(client, ttl > 0 ? ttl : SESSION_SECONDS, signal)
       const turn = await client.lock(name, { lease, signal, timeoutMs: Infinity })
       if (program.length === 0) return hold(context, turn, signal)
       const { header } = (await readHeld(context, turn)).response
-      // If the lock is lost, only warn. The program is not killed, since it may be in the middle of a write.
-      const warn = (): void =>
-        void process.stderr.write(`Warning: the lock is lost: ${errorText(turn.signal.reason)}\n`)
-      turn.signal.addEventListener('abort', warn)
       const env = { ETCD_LOCK_KEY: turn.key, ETCD_LOCK_REV: `${header!.revision}`, ...runner.env }
-      await runner.run(program, env).finally(() => turn.signal.removeEventListener('abort', warn))
+      // Differs: etcdctl lets the program run on beside that of the next holder, and reports its success.
+      await runner.run(program, env, { signal: turn.signal, graceMs: lease.ttl * 1000 * MARGIN }).finally(() => {
+        if (turn.signal.aborted) throw new CommandFailed(`the lock is lost: ${errorText(turn.signal.reason)}`)
+      })
     })
   },
 })
@@ -121,7 +129,7 @@ export const elect = defineCommand('elect', {
           if (!signal.aborted) throw error
         })
       }
-      const lease = await client.lease(SESSION_SECONDS, { signal })
+      const lease = await openSession(client, SESSION_SECONDS, signal)
       await hold(context, await client.elect(name, value, { lease, signal }), signal)
     })
   },

@@ -14,7 +14,7 @@ export interface ProgramRunner {
    * Runs a program with the file descriptors that this command has inherited, except for standard input.
    * @throws CommandFailed with the program's exit code, unless that is 0
    */
-  run(words: readonly string[], env: NodeJS.ProcessEnv): Promise<void>
+  run(words: readonly string[], env: NodeJS.ProcessEnv, stop?: Parameters<typeof runChildProgram>[3]): Promise<void>
 }
 
 /**
@@ -24,11 +24,13 @@ export function programRunner(): ProgramRunner {
   const descriptors = inheritedDescriptors()
   return {
     env: inheritedEnvironment(),
-    run: async (words, env) => {
-      const end = await runChildProgram(words, env, descriptors).catch(({ code, message }: NodeJS.ErrnoException) => {
-        const reason = code === 'ENOENT' ? 'executable file not found in $PATH' : message
-        throw new CommandFailed(`exec: ${quote(words[0] ?? '')}: ${reason}`)
-      })
+    run: async (words, env, stop) => {
+      const end = await runChildProgram(words, env, descriptors, stop).catch(
+        ({ code, message }: NodeJS.ErrnoException) => {
+          const reason = code === 'ENOENT' ? 'executable file not found in $PATH' : message
+          throw new CommandFailed(`exec: ${quote(words[0] ?? '')}: ${reason}`)
+        },
+      )
       if ('signal' in end) throw new CommandFailed(`signal: ${end.signal}`, SIGNALED)
       if (end.code !== 0) throw new CommandFailed(`exit status ${end.code}`, end.code)
     },
