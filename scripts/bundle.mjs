@@ -1,6 +1,7 @@
 // Bundles src/main.ts (the program) and src/index.ts (the library) with their dependencies into bundle/: main.js,
-// member.js for `startMember`, server.cjs, etcdctl.cjs, library.cjs behind index.js and index.cjs, and one file for each
-// part that is loaded only when it is needed. Types are in bundle/types/, the status page is in bundle/ui/.
+// member.js for `startMember`, the scripts (server.cjs, etcdctl.cjs and others), library.cjs behind index.js and
+// index.cjs, and one file for each part that is loaded only when it is needed. Types are in bundle/types/, the status
+// page is in bundle/ui/.
 //
 //   node scripts/bundle.mjs              does nothing when bundle/ is newer than its sources and of the same commit
 //   node scripts/bundle.mjs --force
@@ -26,7 +27,7 @@ import { grpcClient } from './bundle/grpc.mjs'
 import { commonJsTypes, library } from './bundle/library.mjs'
 import { LATE_PACKAGES, otherLatePackages, packages } from './bundle/packages.mjs'
 import { positionsOf } from './bundle/positions.mjs'
-import { PARTS, SCRIPTS, WITNESS, fromScripts, script } from './bundle/script.mjs'
+import { PARTS, SCRIPTS, WITNESS, commandsApart, fromScripts, script } from './bundle/script.mjs'
 import { bundledInputs, thirdPartyFiles } from './bundle/third-party.mjs'
 import { TIME_BANNER, timeDefines } from './bundle/time.mjs'
 import { typesOf } from './bundle/types.mjs'
@@ -37,6 +38,18 @@ const root = join(dirname(fileURLToPath(import.meta.url)), '..')
 const output = join(root, 'bundle')
 const MAIN = 'main.js'
 const stamp = buildOf(root)
+/**
+ * V8 keeps a script's text in memory, so it has no white space. Names stay, for stack traces. Lines are short enough for
+ * the tables of positions.
+ */
+const COMPACT = { minifyWhitespace: true, lineLimit: 500 }
+/** Scripts that always call a member have grpc-js inside, where the code cache covers it. */
+const SCRIPT_OPTIONS = {
+  etcdctl: { isLate: true, plugins: [grpcClient] },
+  health: { isLate: true },
+  snapshot: { isLate: true },
+  status: { isLate: true, plugins: [grpcClient] },
+}
 
 if (process.argv.includes('--force') || isStale()) await bundle()
 
@@ -59,23 +72,35 @@ async function bundle() {
     logLevel: 'warning',
     define: buildDefines(stamp),
   }
-  const [server, etcdctl, witness, forPrograms, ...results] = await Promise.all([
-    script(root, options, outside, SCRIPTS.server, 'server'),
-    script(root, { ...options, isLate: true, plugins: [grpcClient] }, outside, SCRIPTS.etcdctl, 'etcdctl'),
-    script(root, { ...options, isLate: true, define: timeDefines, banner: TIME_BANNER }, outside, WITNESS, 'witness'),
+  // Bundled CommonJS modules need `require`.
+  const modules = {
+    ...options,
+    format: 'esm',
+    banner: {
+      js: `import { createRequire as $createRequire } from 'node:module'; const require = $createRequire(import.meta.url);`,
+    },
+  }
+  const commands = new Map()
+  const main = await build({
+    ...modules,
+    entryPoints: [{ in: './src/main.ts', out: 'main' }],
+    plugins: [fromScripts(root), commandsApart(root, commands), packages(root, outside, true)],
+  })
+  const [scripts, forPrograms, ...others] = await Promise.all([
+    Promise.all([
+      ...[...SCRIPTS].map(([name, entry]) =>
+        script(root, { ...options, ...COMPACT, ...SCRIPT_OPTIONS[name] }, outside, entry, name),
+      ),
+      script(root, { ...options, isLate: true, define: timeDefines, banner: TIME_BANNER }, outside, WITNESS, 'witness'),
+    ]),
     library(root, options, outside),
     build({
-      ...options,
-      entryPoints: [['./src/main.ts', 'main'], ...PARTS].map(([path, out]) => ({ in: path, out })),
+      ...modules,
+      // Sorted, since esbuild has found the commands in any order.
+      entryPoints: [...commands, ...PARTS].sort().map(([path, out]) => ({ in: path, out })),
       splitting: true,
-      format: 'esm',
       plugins: [fromScripts(root), packages(root, outside)],
-      // Bundled CommonJS modules need `require`.
-      banner: {
-        js: `import { createRequire as $createRequire } from 'node:module'; const require = $createRequire(import.meta.url);`,
-      },
     }),
-    // On its own: as a second entry of the program, it would split main.js into more files to load.
     build({
       ...options,
       entryPoints: [{ in: './src/member-main.ts', out: 'member' }],
@@ -92,21 +117,15 @@ async function bundle() {
       banner: { js: TIME_BANNER },
     }),
   ])
-  const files = new Map([...server.files, ['server.cjs.positions', positionsOf(server.map)], ...forPrograms.files])
-  for (const [name, text] of [...etcdctl.files, ['etcdctl.cjs.positions', positionsOf(etcdctl.map)]])
-    files.set(name, text)
-  for (const [name, text] of [...witness.files, ['witness.cjs.positions', positionsOf(witness.map)]])
-    files.set(name, text)
+  const results = [main, ...others]
+  const files = new Map([...scripts, forPrograms].flatMap((each) => [...each.files]))
   for (const { path, contents, text } of results.flatMap(({ outputFiles }) => outputFiles)) {
     if (path.endsWith('.map')) files.set(`${basename(path, '.map')}.positions`, positionsOf(text))
     else files.set(basename(path), contents)
   }
   const inputs = [
     ...results.flatMap(({ metafile }) => bundledInputs(metafile)),
-    ...server.inputs,
-    ...etcdctl.inputs,
-    ...witness.inputs,
-    ...forPrograms.inputs,
+    ...[...scripts, forPrograms].flatMap((each) => each.inputs),
   ]
   for (const [name, text] of thirdPartyFiles(root, inputs)) files.set(name, text)
   const types = typesOf(join(root, 'src'), 'index.ts')

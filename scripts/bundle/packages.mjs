@@ -18,16 +18,11 @@ export const otherLatePackages = {
     ),
 }
 
-/** Built-in modules that are slow to load and that many programs never need. No module uses them while it loads. */
-const LATE_BUILTINS = new Set([
-  'node:child_process',
-  'node:dns/promises',
-  'node:http',
-  'node:https',
-  'node:tls',
-  'node:zlib',
-])
 const NATIVE_STORE = 'classic-level/binding.js'
+/** Built-in modules that are slow to load and that many programs never need. No module uses them while it loads. */
+const LATE_BUILTINS = new Set(['node:child_process', 'node:dgram', 'node:dns/promises', 'node:https', 'node:tty', 'node:zlib'])
+/** These are late too with `isLate`. A server needs them, and they load faster before it has changed flags of V8. */
+const SERVERS_MODULES = new Set(['node:crypto', 'node:http', 'node:tls', NATIVE_STORE])
 
 /** Their ES modules allow tree shaking; by default esbuild would choose the builds for Node.js. */
 const AWS_PACKAGES = /^@(aws-sdk|smithy)\//
@@ -37,7 +32,9 @@ const AWS_PACKAGES = /^@(aws-sdk|smithy)\//
  * - Built-in modules and the packages `outside` are required, not imported: an import reads every property of a module,
  *   also lazy ones. `import 'node:http'` costs 40 ms on Node.js 24, since it loads undici.
  * - A script requires them behind `import()` too, which the sandboxes of Jest and Vitest refuse.
- * - With `isLate`, some built-in modules load on first use.
+ * - src/ gets each name of a built-in module as one variable. For a CommonJS module, esbuild would give each importing
+ *   file a getter for every property: 8,000 in the server.
+ * - Some built-in modules load on first use, and with `isLate` some more.
  * - A CommonJS package behind `import()` gets named exports as in Node.js; esbuild gives it only `default`.
  * - The JavaScript of classic-level is bundled; its addon stays where it was installed. Their versions must match, so
  *   package.json pins it. It is in `bundleDependencies`, since pnpm fails on the install script of a plain dependency.
@@ -54,6 +51,17 @@ export const packages = (root, outside, isLate = false) => ({
       path: createRequire(importer).resolve(path).replace('dist-cjs', 'dist-es'),
       sideEffects: false,
     }))
+    const loadsLate = (path) => LATE_BUILTINS.has(path) || (isLate && SERVERS_MODULES.has(path))
+    onResolve({ filter: /^node:/ }, ({ path, kind, importer }) =>
+      kind === 'import-statement' && importer.startsWith(join(root, 'src')) && !loadsLate(path) ? { path, namespace: 'built-in' } : undefined,
+    )
+    onLoad({ filter: /.*/, namespace: 'built-in' }, ({ path }) => {
+      // Tree shaking leaves only the names in use, so the result is the same whichever Node.js builds it.
+      const pure = (value) => `/* @__PURE__ */ (() => ${value})()`
+      const names = Object.keys(require(path)).sort()
+      const lines = names.map((name) => `export const ${name} = ${pure(`require('${path}').${name}`)}`)
+      return { contents: [...lines, `export default ${pure(`require('${path}')`)}`].join('\n') }
+    })
     onResolve({ filter: /^[^./]/ }, ({ path, kind, namespace }) => {
       const isOutside = path.startsWith('node:') || outside.includes(path) || path === NATIVE_STORE
       const isRequiredLater = kind === 'dynamic-import' && initialOptions.format === 'cjs'
@@ -75,7 +83,7 @@ export const packages = (root, outside, isLate = false) => ({
       return `let all\nconst load = () => (all ??= require('${required}'))\nmodule.exports = { ${getters.join(', ')} }`
     }
     onLoad({ filter: /.*/, namespace: 'required' }, ({ path }) => ({
-      contents: isLate && (LATE_BUILTINS.has(path) || path === NATIVE_STORE) ? lateModule(path, path) : `module.exports = require('${path}')`,
+      contents: loadsLate(path) ? lateModule(path, path) : `module.exports = require('${path}')`,
     }))
     onLoad({ filter: /.*/, namespace: 'late' }, ({ path }) => ({
       contents: lateModule(path, `./${LATE_PACKAGES.get(path)}`),

@@ -1,9 +1,10 @@
-// Builds the server, etcdctl's commands and the library as scripts: one CommonJS file each, whose compiled code can be cached
-// (src/tools/launch/cached-script.ts). Large, rarely used parts stay in ES modules of their own.
+// Builds the server, the commonest commands and the library as scripts: one CommonJS file each, whose compiled code can
+// be cached (src/tools/launch/cached-script.ts). Large, rarely used parts stay in ES modules of their own.
 import { readFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { build } from 'esbuild'
 import { packages } from './packages.mjs'
+import { positionsOf } from './positions.mjs'
 import { bundledInputs } from './third-party.mjs'
 
 /**
@@ -22,7 +23,7 @@ export const WITNESS = 'src/s3/witness-store.ts'
 const IMPORT_META = `const $import = { get url() { return require('node:url').pathToFileURL(__filename).href } };`
 
 /**
- * Bundles `entry` into NAME.cjs. Returns its text and source map, the files by name, and the bundled inputs.
+ * Bundles `entry` into NAME.cjs. Returns its text, the files by name, and the bundled inputs.
  * `isLate` is passed to `packages`.
  */
 export async function script(root, { banner = '', define, isLate, plugins = [], ...options }, outside, entry, name) {
@@ -41,12 +42,16 @@ export async function script(root, { banner = '', define, isLate, plugins = [], 
   // word is as long as the old one: the source map stays right.
   const imports = Object.values(metafile.outputs).flatMap((output) => output.imports)
   const paths = [...new Set(imports.filter(({ kind }) => kind === 'dynamic-import').map(({ path }) => `"${path}"`))]
-  const text = paths.reduce((code, path) => code.replaceAll(`import(${path})`, `$later(${path})`), outputText('.cjs'))
+  // esbuild may break a long line before or inside the path.
+  const text = outputText('.cjs').replace(/\bimport(\(\s*("[^"]*")\s*\))/g, (call, rest, path) =>
+    paths.includes(path.replaceAll('\\\n', '')) ? `$later${rest}` : call,
+  )
   const files = new Map([
     [`${name}.cjs`, text],
     [importsFile, paths.map((path) => `exports[${path}] = () => import(${path})\n`).join('')],
   ])
-  return { text, map: outputText('.map'), files, inputs: bundledInputs(metafile) }
+  if (options.sourcemap) files.set(`${name}.cjs.positions`, positionsOf(outputText('.map')))
+  return { text, files, inputs: bundledInputs(metafile) }
 }
 
 const parts = (root) => ({
@@ -55,31 +60,59 @@ const parts = (root) => ({
     onResolve({ filter: /\/s3\/witness-store\.js$/ }, () => ({ path: WITNESS, namespace: 'witness' }))
     onResolve({ filter: /./, namespace: 'witness' }, ({ path }) => ({ path, external: true }))
     onLoad({ filter: /./, namespace: 'witness' }, () => ({ contents: `module.exports = require('./witness.cjs')` }))
-    onResolve({ filter: /./ }, ({ path, kind, resolveDir }) => {
-      if (kind !== 'dynamic-import') return undefined
-      const name = PARTS.get(`./${relative(root, join(resolveDir, path)).replaceAll('\\', '/')}`)
+    onResolve({ filter: /./ }, (found) => {
+      if (found.kind !== 'dynamic-import') return undefined
+      const name = PARTS.get(`./${sourceOf(root, found)}`)
       return name === undefined ? undefined : { path: `./${name}.js`, external: true }
     })
   },
 })
 
-/** Scripts of the program, by the module that each replaces. */
-export const SCRIPTS = { server: 'src/tools/cli/serve.ts', etcdctl: 'src/tools/cli/etcdctl/commands.ts' }
+/** Scripts of the program, with the module that each replaces where the program names it in `import()`. */
+export const SCRIPTS = new Map([
+  ['server', 'src/tools/cli/serve.ts'],
+  ['etcdctl', 'src/tools/cli/etcdctl/commands.ts'],
+  ['health', 'src/tools/cli/health.ts'],
+  ['snapshot', 'src/tools/cli/snapshot.ts'],
+  ['status', 'src/tools/cli/status.ts'],
+])
+
+const sourceOf = (root, { resolveDir, path }) => relative(root, join(resolveDir, path)).replaceAll('\\', '/')
 
 /** Makes the program take the modules of `SCRIPTS` from their scripts. */
 export const fromScripts = (root) => ({
   name: 'from-scripts',
-  setup({ onLoad }) {
-    for (const [name, entry] of Object.entries(SCRIPTS)) {
-      onLoad({ filter: new RegExp(`${entry.replaceAll('/', '.')}$`) }, ({ path }) => {
-        const exports = [...readFileSync(path, 'utf8').matchAll(/^export (?:\{(.*?)\}|async function (\w+))/gms)]
-        return {
-          resolveDir: join(root, 'src/tools/launch'),
-          contents: `import { fileURLToPath } from 'node:url'
-import { loadScript } from './index.js'
-export const { ${exports.map(([, list, one]) => list ?? one)} } = loadScript(fileURLToPath(new URL('${name}.cjs', import.meta.url)), 'whole').exports`,
-        }
-      })
-    }
+  setup({ onResolve, onLoad }) {
+    onResolve({ filter: /^\./ }, (found) => {
+      const [name] = [...SCRIPTS].find(([, entry]) => entry === sourceOf(root, found).replace(/js$/, 'ts')) ?? []
+      return name !== undefined && found.kind === 'dynamic-import' ? { path: name, namespace: 'script' } : undefined
+    })
+    onLoad({ filter: /./, namespace: 'script' }, ({ path: name }) => {
+      const source = readFileSync(join(root, SCRIPTS.get(name)), 'utf8')
+      const exports = [...source.matchAll(/^export (?:\{(.*?)\}|(?:async function|const) (\w+))/gms)]
+      const load = name === 'server' ? 'loadServer' : 'loadCommands'
+      return {
+        resolveDir: join(root, 'src/tools/launch'),
+        contents: `import { fileURLToPath } from 'node:url'
+import { ${load} } from './index.js'
+export const { ${exports.map(([, list, one]) => list ?? one)} } = ${load}(fileURLToPath(new URL('${name}.cjs', import.meta.url)))`,
+      }
+    })
   },
+})
+
+/**
+ * Keeps the other targets of `import()` out of the program's entry, and adds them to `targets`, in the form of `PARTS`.
+ * If esbuild split the entry along with them, every start would load a dozen files, with all that any command uses of them.
+ */
+export const commandsApart = (root, targets) => ({
+  name: 'commands-apart',
+  setup: ({ onResolve }) =>
+    onResolve({ filter: /^\./ }, (found) => {
+      if (found.kind !== 'dynamic-import') return undefined
+      const source = sourceOf(root, found)
+      const name = source.replace(/^src\/(tools\/cli\/)?|(\/index)?\.js$/g, '').replaceAll('/', '-')
+      targets.set(`./${source}`, name)
+      return { path: `./${name}.js`, external: true }
+    }),
 })

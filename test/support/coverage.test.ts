@@ -59,9 +59,9 @@ for (const [how, n] of args.map((arg) => arg.split('='))) {
 }`
 
 const RUN = `import { resolve } from 'node:path'
-import { loadScript } from ${JSON.stringify(pathToFileURL(join(repositoryRoot, 'dist/tools/launch/cached-script.js')))}
+import { loadServer } from ${JSON.stringify(pathToFileURL(join(repositoryRoot, 'dist/tools/launch/cached-script.js')))}
 const [kind, n, stay] = process.argv.slice(2)
-const { sign } = kind === 'module' ? await import('./bundle/module.js') : loadScript(resolve('bundle/script.cjs'), 'whole').exports
+const { sign } = kind === 'module' ? await import('./bundle/module.js') : loadServer(resolve('bundle/script.cjs'))
 process.once('SIGTERM', () => process.kill(process.pid, 'SIGTERM'))
 console.log(sign(Number(n)))
 if (stay) process.stdin.resume()`

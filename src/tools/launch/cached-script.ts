@@ -1,5 +1,5 @@
-// Runs a CommonJS file of the bundle with a code cache of its own. Node.js' cache exists only from 22.1 on, holds only
-// functions that have run, and affects all other code in the process.
+// Runs a CommonJS file of the bundle with a code cache of its own. Node.js' cache exists only from 22.1 on, and
+// affects all other code in the process. The cache holds only functions that have run: V8 reads all of it into its heap.
 //
 //   SCRIPT-KEY.code   code, as V8 serialises it
 //                     u32 CRC-32C of the source and the code
@@ -35,7 +35,6 @@ export interface LoadedScript {
   readonly keep: (() => void) | undefined
 }
 
-type Extent = 'whole' | 'used'
 type Checksum = (bytes: Uint8Array | string, before?: number) => number
 
 const CHECKSUM_BYTES = 4
@@ -44,14 +43,12 @@ const V8_HEADER_BYTES = 16
 
 /**
  * Runs the file at `path`, which must not use `import()`. Its code cache is read from beside the file, where the
- * container image ships it, or else from `cacheDirectory`. A missing cache is written to `cacheDirectory`:
- *
- * - `whole`: at once, with every function compiled, so that it does not depend on what this process runs.
- * - `used`: when the caller calls `keep`. V8 accepts that cache only if none of its flags has changed meanwhile.
+ * container image ships it, or else from `cacheDirectory`. A missing cache is written to `cacheDirectory` when the
+ * caller calls `keep`. V8 accepts that cache only if none of its flags has changed meanwhile.
  */
-export function loadScript(path: string, extent: Extent, env: NodeJS.ProcessEnv = process.env): LoadedScript {
+export function loadScript(path: string, env: NodeJS.ProcessEnv = process.env): LoadedScript {
   const files = new BorrowedFiles()
-  const { script, keep } = compiled(path, extent, env, files)
+  const { script, keep } = compiled(path, env, files)
   files.release()
   const module = { exports: {} }
   const body = script.runInThisContext() as (...parts: readonly unknown[]) => void
@@ -59,9 +56,22 @@ export function loadScript(path: string, extent: Extent, env: NodeJS.ProcessEnv 
   return { exports: module.exports, keep }
 }
 
+/** Loads the server, and saves a missing cache at once: the server goes on to change flags of V8. */
+export function loadServer(path: string): Exports {
+  const { exports, keep } = loadScript(path)
+  keep?.()
+  return exports
+}
+
+/** Loads commands, and saves a missing cache after one has succeeded, so that it has the code of a whole run. */
+export function loadCommands(path: string): Exports {
+  const { exports, keep } = loadScript(path)
+  if (keep !== undefined) process.once('exit', (code) => code === 0 && keep())
+  return exports
+}
+
 function compiled(
   path: string,
-  extent: Extent,
   env: NodeJS.ProcessEnv,
   files: BorrowedFiles,
 ): { readonly script: Script; readonly keep?: () => void } {
@@ -71,8 +81,7 @@ function compiled(
     new Script(source.toString(isAscii(source) ? 'latin1' : 'utf8'), { filename: path, cachedData })
   if (env['NODE_DISABLE_COMPILE_CACHE'] !== undefined) return { script: compile() }
 
-  const require = createRequire(path)
-  const { crc32c } = require('@node-rs/crc32') as { crc32c: Checksum }
+  const { crc32c } = createRequire(path)('@node-rs/crc32') as { crc32c: Checksum }
   const sourceSum = crc32c(source)
   const sumOf: Checksum = (code) => crc32c(code, sourceSum)
   const name = nameOf(path, crc32c)
@@ -88,16 +97,8 @@ function compiled(
     if (script.cachedDataRejected === true) remove(file)
     return { script }
   }
-  if (extent === 'used') {
-    const script = compile()
-    return { script, keep: () => write(file, script, sumOf) }
-  }
-  const { setFlagsFromString } = require('node:v8') as typeof import('node:v8')
-  setFlagsFromString('--no-lazy')
   const script = compile()
-  setFlagsFromString('--lazy')
-  write(file, script, sumOf)
-  return { script }
+  return { script, keep: () => write(file, script, sumOf) }
 }
 
 /** Returns the cache file's name. It depends on `path` too, since cached code contains that path for stack traces. */

@@ -1,5 +1,5 @@
-/** @public The bundle's generated entry point imports it. */
-export { loadScript } from './cached-script.js'
+/** @public The bundle's generated entry point imports them. */
+export { loadCommands, loadServer } from './cached-script.js'
 export { useCompiledCode } from './compiled-code.js'
 export { hasHiddenNodeOptions } from './hidden-options.js'
 export { platformProblem } from './platforms.js'

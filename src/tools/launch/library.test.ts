@@ -44,7 +44,7 @@ t.test(
     const path = join(cache, name!)
     const kept = readFileSync(path)
     await start()
-    t.equal(loadScript(join(directory, 'library.cjs'), 'used', env).keep, undefined, 'nothing is written again')
+    t.equal(loadScript(join(directory, 'library.cjs'), env).keep, undefined, 'nothing is written again')
 
     const damaged = Buffer.from(kept)
     damaged.fill(0, damaged.length >> 1)

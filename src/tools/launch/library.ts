@@ -29,9 +29,7 @@ export const loadLibrary = (
   const isBundled = !existsSync(path)
   try {
     if (!isOwnRealm() || isBundled) return plainly()
-    // Cache only the functions that run. Compiling all would slow the first start, which is often the only one, and
-    // would change a V8 flag of the host program.
-    const { exports, keep } = loadScript(path, 'used', env)
+    const { exports, keep } = loadScript(path, env)
     return keep === undefined ? exports : keeping(exports, keep)
   } catch (error) {
     const problem = platformProblem(error)

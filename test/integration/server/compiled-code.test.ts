@@ -1,6 +1,7 @@
 // The server's code cache, in a copy of the program: V8 takes it, and nothing that happens to it harms a start.
+import { isAscii } from 'node:buffer'
 import { execFile } from 'node:child_process'
-import { cpSync, mkdirSync, readFileSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readFileSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t, { type Test } from 'tap'
@@ -16,6 +17,9 @@ vm.Script = class extends vm.Script {
     if (options) console.log(this.cachedDataRejected === false ? 'cached' : 'compiled')
   }
 }`
+
+/** Reads a file of the bundle, whose long lines may be broken inside a string. */
+const joinedText = (path: string): string => readFileSync(path, 'utf8').replaceAll('\\\n', '')
 
 function install(t: Test) {
   const workbench = new Workbench(t)
@@ -50,10 +54,8 @@ t.test('concurrent starts leave one complete file; a corrupt or foreign one is r
   t.same([await start(), others], ['cached', []])
   const script = join(root, 'bundle/server.cjs')
   const code = readFileSync(file)
-  t.ok(
-    code.length > statSync(script).size && code.includes('too many pending queries'),
-    'with functions that have not run',
-  )
+  t.ok(joinedText(script).includes('too many pending queries'))
+  t.notOk(code.includes('too many pending queries'), 'without functions that have not run')
 
   t.equal(await start({ NODE_OPTIONS: '--stack-trace-limit=11' }), 'compiled')
   t.equal(await start(), 'cached', 'other flags of V8 have another file')
@@ -68,7 +70,7 @@ t.test('concurrent starts leave one complete file; a corrupt or foreign one is r
     writeFileSync(file, damaged)
     t.same([await start(), await start()], ['compiled', 'cached'])
   }
-  writeFileSync(script, readFileSync(script, 'utf8').replace('too many pending', 'TOO MANY PENDING'))
+  writeFileSync(script, readFileSync(script, 'utf8').replace('pending', 'PENDING'))
   t.equal(await start(), 'compiled', 'another source of the same length')
 
   rmSync(file)
@@ -120,9 +122,7 @@ t.test('a plain start loads nothing of the commands or the page', async (t) => {
     'watch was canceled (',
   ]
   for (const text of texts) {
-    const files = scripts
-      .map((name) => join(root, 'bundle', name))
-      .filter((path) => readFileSync(path, 'utf8').includes(text))
+    const files = scripts.map((name) => join(root, 'bundle', name)).filter((path) => joinedText(path).includes(text))
     t.ok(files.length > 0, text)
     // A file with a syntax error cannot be loaded.
     for (const path of files) writeFileSync(path, `${readFileSync(path, 'utf8')}\n(`)
@@ -132,3 +132,41 @@ t.test('a plain start loads nothing of the commands or the page', async (t) => {
   const { members } = await workbench.startCluster({ kind: 'quorate', size: 1, mainPaths: [program] })
   await members[0]!.client.call('KV/Put', { key: Buffer.from('k') })
 })
+
+t.test('common commands load one script, and cache its code after a run that succeeds', async (t) => {
+  const { workbench, root, program } = install(t)
+  const { endpoint } = await workbench.start('quorate')
+  for (const name of readdirSync(join(root, 'bundle')))
+    if (name.endsWith('.js') && name !== 'main.js') rmSync(join(root, 'bundle', name))
+  const env = {
+    ...cleanEnvironment(),
+    NODE_COMPILE_CACHE: undefined,
+    NODE_DISABLE_COMPILE_CACHE: undefined,
+    XDG_CACHE_HOME: root,
+    ETCDCTL_ENDPOINTS: endpoint,
+  }
+  const run = (...args: string[]) => promisify(execFile)(process.execPath, [program, ...args], { env, cwd: root })
+  const cached = (): string[] =>
+    readdirSync(join(root, 'quorate')).flatMap((name) => /^\w+(?=-.*\.code$)/.exec(name) ?? [])
+
+  await t.rejects(run('get'))
+  t.same(cached(), [], 'a mistake runs too little of the code')
+  for (const args of [['get', 'k'], ['health'], ['snapshot', 'save', 'saved.db'], ['status']]) await run(...args)
+  t.same(cached().sort(), ['etcdctl', 'health', 'snapshot', 'status'])
+  await run('snapshot', 'restore', 'saved.db')
+})
+
+t.test(
+  'every position in a script fits into its table, and no built-in module is copied for each importer',
+  async (t) => {
+    for (const name of ['server', 'etcdctl', 'health', 'snapshot', 'status']) {
+      const text = readFileSync(join(repositoryRoot, `bundle/${name}.cjs`), 'utf8')
+      t.equal(text.split('\n').filter((line) => line.length >= 4096).length, 0, name)
+      t.ok(isAscii(Buffer.from(text)), `${name} takes one byte for each character`)
+    }
+    t.notMatch(
+      joinedText(join(repositoryRoot, 'bundle/server.cjs')),
+      /__toESM\(\s*require_node_(?:fs|path|util|buffer)\(/,
+    )
+  },
+)

@@ -267,9 +267,9 @@ t.test(
 
 t.test('without the flag no tracing code runs', async (t) => {
   // The bundler wraps a module in a function `init_...`, which each importer calls.
-  const script = readFileSync(join(repositoryRoot, 'bundle/server.cjs'), 'utf8')
-  const [, init] = /var (\w+) = __esm\(\{\s*"src\/telemetry\/tracing\/index\.ts"/.exec(script) ?? []
-  const calls = script.split('\n').filter((line) => line.includes(`${init}()`))
-  t.equal(calls.length, 1)
-  t.match(calls[0], /Tracing.* = await /)
+  const script = readFileSync(join(repositoryRoot, 'bundle/server.cjs'), 'utf8').replace(/\\?\n/g, '')
+  const [, init] = /(\w+)=__esm\(\{"src\/telemetry\/tracing\/index\.ts"/.exec(script) ?? []
+  const [before, ...after] = script.split(`${init}()`)
+  t.equal(after.length, 1)
+  t.match(before!.slice(-80), /Tracing.*=await /)
 })
