@@ -1,4 +1,7 @@
 // A page in headless Chromium.
+import { execFileSync } from 'node:child_process'
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { type Browser as Chromium, type CDPSession, type Page, launch } from 'puppeteer-core'
 import { missing, mustFindTool } from './repository.js'
 import { waitFor } from './wait.js'
@@ -11,6 +14,31 @@ export interface Screen {
   readonly width: number
   readonly height: number
   readonly scheme?: 'light' | 'dark'
+}
+
+/** Certificates that a user has imported into the browser. */
+export interface Certificates {
+  /** An empty directory, which becomes the user's home. */
+  readonly home: string
+  readonly caPath: string
+  /** PKCS #12 file with an empty password. */
+  readonly identityPath: string
+}
+
+/** Imports the certificates, and lets the browser present its own without a question. Returns options for `launch`. */
+function profileWith({ home, caPath, identityPath }: Certificates): { userDataDir: string; env: NodeJS.ProcessEnv } {
+  const [database, userDataDir] = [join(home, '.pki/nssdb'), join(home, 'profile')]
+  for (const path of [database, join(userDataDir, 'Default')]) mkdirSync(path, { recursive: true })
+  const run = (tool: string, ...args: string[]) => execFileSync(mustFindTool(tool), ['-d', `sql:${database}`, ...args])
+  run('certutil', '-N', '--empty-password')
+  run('certutil', '-A', '-n', 'ca', '-t', 'C,,', '-i', caPath)
+  run('pk12util', '-i', identityPath, '-W', '')
+  const exceptions = { auto_select_certificate: { 'https://127.0.0.1:*,*': { setting: { filters: [{}] } } } }
+  writeFileSync(
+    join(userDataDir, 'Default/Preferences'),
+    JSON.stringify({ profile: { content_settings: { exceptions } } }),
+  )
+  return { userDataDir, env: { ...process.env, HOME: home } }
 }
 
 export class Browser {
@@ -29,10 +57,11 @@ export class Browser {
   }
 
   /** Each of `localNames` resolves to 127.0.0.1. */
-  static async start(localNames: readonly string[] = []): Promise<Browser> {
+  static async start(localNames: readonly string[] = [], certificates?: Certificates): Promise<Browser> {
     const rules = localNames.map((name) => `MAP ${name} 127.0.0.1`).join()
     const flags = rules === '' ? FLAGS : [...FLAGS, `--host-resolver-rules=${rules}`, '--no-proxy-server']
     const chromium = await launch({
+      ...(certificates && profileWith(certificates)),
       executablePath: mustFindTool('chromium'),
       args: process.getuid?.() === 0 ? [...flags, '--no-sandbox'] : flags,
       // Chromium ends when its pipe closes. Puppeteer's handlers of these signals would keep the test alive.
@@ -100,7 +129,7 @@ export class Browser {
     return this.#page.keyboard.sendCharacter(text)
   }
 
-  press(key: 'Tab' | 'Enter'): Promise<void> {
+  press(key: 'Tab' | 'Enter' | 'Escape'): Promise<void> {
     return this.#page.keyboard.press(key)
   }
 

@@ -4,16 +4,19 @@ import { inputById, elementById, setText } from './dom.js'
 import { type GatewayClient, GatewayRefused } from './gateway.js'
 import type { PageModel } from './page-model.js'
 
+/** The member's refusal of a client certificate with a common name, while authentication is on. */
+const NAMED_CERTIFICATE = /^CommonName of client/
+const NAMED_ADVICE =
+  'The certificate of this browser has a common name, which cannot be used for a login here. Give the browser one without it, from: quorate cert create --nameless-client web'
+
 const REFUSALS: Readonly<Record<string, string>> = {
-  off: 'The JSON gateway of this member is off (--enable-grpc-gateway=false): member names and the state of the other members are unavailable.',
+  off: 'The JSON gateway of this member is off (--enable-grpc-gateway=false): the details of the other members, the space and the keys are unavailable.',
   denied: 'This user has no permission to list the members.',
 }
 
 export class AccessView {
   readonly #gateway: GatewayClient
   readonly #onChange: () => void
-  /** Set just after a sign-in. The next refresh may have begun before it, so its demand for a login is ignored. */
-  #isFresh = false
 
   constructor(gateway: GatewayClient, onChange: () => void) {
     this.#gateway = gateway
@@ -25,15 +28,13 @@ export class AccessView {
     elementById('sign-out').addEventListener('click', () => {
       gateway.signOut()
       onChange()
+      elementById('user').focus()
     })
   }
 
   show({ refused, lost }: PageModel): void {
-    if (lost !== undefined) return
     const isAsked = refused?.failureKind === 'anonymous'
-    const isFresh = this.#isFresh
-    this.#isFresh = false
-    if (isAsked && isFresh) return
+    if (lost !== undefined && !isAsked) return
     if (isAsked && this.#gateway.isSignedIn) {
       this.#gateway.signOut()
       setText(elementById('sign-in-error'), 'Your session has ended. Sign in again.')
@@ -41,7 +42,7 @@ export class AccessView {
     elementById('sign-in').hidden = !isAsked
     elementById('sign-out').hidden = !this.#gateway.isSignedIn
     const text = refused === undefined || isAsked ? '' : (REFUSALS[refused.failureKind] ?? refused.text)
-    setText(elementById('refusal'), text)
+    setText(elementById('refusal'), NAMED_CERTIFICATE.test(text) ? NAMED_ADVICE : text)
     elementById('refusal').hidden = text === ''
   }
 
@@ -50,7 +51,6 @@ export class AccessView {
     button.ariaDisabled = 'true'
     try {
       await this.#gateway.signIn(user.value, password.value)
-      this.#isFresh = true
       setText(elementById('sign-in-error'), '')
       password.value = ''
       this.#onChange()

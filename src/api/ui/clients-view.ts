@@ -1,37 +1,43 @@
-// The table of the busiest clients.
+// The tables of the busiest clients and keys.
 
-import type { ClientLoad } from './clients.js'
-import { DomRows, element, elementById, setText } from './dom.js'
+import type { Load } from './clients.js'
+import { type DomRow, DomRows, element, elementById, setText } from './dom.js'
 import { shortKeyText } from './key-text.js'
 import { toUrlFragment } from './location.js'
 import type { PageModel } from './page-model.js'
 import { bytesText, shortNumberText } from './words.js'
 
-const CLIENTS_SHOWN = 8
+const [CLIENTS_SHOWN, KEYS_SHOWN] = [8, 5]
 
 export class ClientsView {
-  readonly #rows = new DomRows<ClientLoad>(elementById('client-rows'), () => {
-    const [name, prefix] = [element('span'), element('a', 'key')]
-    const [calls, failed, bytes] = [element('td', 'number'), element('td', 'wide number'), element('td', 'number')]
-    const title = element('th', '', name, element('small', '', prefix))
-    title.setAttribute('scope', 'row')
-    const show = (load: ClientLoad): void => {
-      setText(name, load.name)
-      setText(prefix, shortKeyText(load.prefix))
-      prefix.hidden = load.prefix === ''
-      prefix.setAttribute('href', toUrlFragment({ prefix: load.prefix }))
-      setText(calls, shortNumberText(load.callsPerSecond))
-      setText(failed, shortNumberText(load.failedPerSecond))
-      setText(bytes, bytesText(Math.round(load.bytesPerSecond)))
-    }
-    return { root: element('tr', '', title, calls, failed, bytes), show }
-  })
+  readonly #clients = new DomRows(elementById('client-rows'), () => makeRow('client'))
+  readonly #keys = new DomRows(elementById('hot-key-rows'), () => makeRow('key'))
 
   show({ loads, members }: PageModel): void {
     elementById('clients').hidden = loads === undefined
-    this.#rows.show(loads?.clients.slice(0, CLIENTS_SHOWN) ?? [], ({ name }) => name)
+    this.#clients.show(loads?.clients.slice(0, CLIENTS_SHOWN) ?? [], ({ name }) => name)
+    this.#keys.show(loads?.keys.slice(0, KEYS_SHOWN) ?? [], ({ key }) => key)
+    elementById('hot-keys').hidden = !loads?.keys.length
     const missing = members.length - (loads?.members ?? 0)
     const note = missing > 0 ? ` ${missing} of ${members.length} members are not included.` : ''
-    setText(elementById('clients-note'), `Per second, each with its busiest prefix.${note} More: quorate top`)
+    setText(elementById('clients-note'), `Per second, each client with its busiest prefix.${note} More: quorate top`)
   }
+}
+
+function makeRow(kind: 'client' | 'key'): DomRow<Load> {
+  const [name, link] = [element('span'), element('a', 'key')]
+  const [calls, failed, bytes] = [element('td', 'number'), element('td', 'wide number'), element('td', 'number')]
+  const title = element('th', '', name, kind === 'key' ? link : element('small', '', link))
+  title.setAttribute('scope', 'row')
+  const show = (load: Load): void => {
+    setText(name, load.name)
+    setText(link, shortKeyText(load.key))
+    link.hidden = load.key === ''
+    // A member reports only the start of a long key, which finds it as a prefix.
+    link.setAttribute('href', toUrlFragment({ prefix: load.key, key: kind === 'key' ? load.key : '' }))
+    setText(calls, shortNumberText(load.callsPerSecond))
+    setText(failed, shortNumberText(load.failedPerSecond))
+    setText(bytes, bytesText(Math.round(load.bytesPerSecond)))
+  }
+  return { root: element('tr', '', title, calls, failed, bytes), show }
 }

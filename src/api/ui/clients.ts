@@ -1,4 +1,4 @@
-// The busiest clients of all members that the browser reaches.
+// The busiest clients and keys of all members that the browser reaches.
 
 import {
   type GatewayClient,
@@ -12,12 +12,14 @@ import {
 import { plainText } from './key-text.js'
 import { type MemberListRow, askMember } from './members.js'
 
-const CLIENTS_PER_MEMBER = 50
+const ROWS_PER_MEMBER = 50
 
-export interface ClientLoad {
-  /** User, address, certificate and user agent. */
+/** Load of a client or on a key. */
+export interface Load {
+  /** User, address, certificate and user agent of a client; empty for a key. */
   readonly name: string
-  readonly prefix: string
+  /** The key, or the client's busiest prefix. */
+  readonly key: string
   callsPerSecond: number
   bytesPerSecond: number
   failedPerSecond: number
@@ -25,7 +27,8 @@ export interface ClientLoad {
 
 export interface ClientLoads {
   /** Busiest first. */
-  readonly clients: readonly ClientLoad[]
+  readonly clients: readonly Load[]
+  readonly keys: readonly Load[]
   /** Number of members that responded. */
   readonly members: number
 }
@@ -40,13 +43,13 @@ export class ClientsReader {
   }
 
   /**
-   * Sums the load per client over the member that served the page and `others`, the other quorate members. Returns
+   * Sums the load per client and key over the member that served the page and `others`, the other quorate members. Returns
    * undefined if the member that served the page does not report its load.
    */
   async read(others: readonly MemberListRow[]): Promise<ClientLoads | undefined> {
     const { session } = this.#gateway
     if (session === this.#deniedSession) return undefined
-    const request = { depth: 2, limit: CLIENTS_PER_MEMBER }
+    const request = { depth: 2, limit: ROWS_PER_MEMBER }
     let own: unknown
     try {
       own = await this.#gateway.call('', 'quorate/activity', request)
@@ -58,19 +61,20 @@ export class ClientsReader {
       askMember(this.#gateway, clientUrls, id, 'quorate/activity', request),
     )
     const bodies = [own, ...(await Promise.all(asked)).filter((body) => body !== undefined)]
-    return { clients: sumOf(bodies.flatMap(loadsOf)), members: bodies.length }
+    const all = (list: string): Load[] => bodies.flatMap((body) => loadsOf(body, list))
+    return { clients: sumOf(all('clients'), 'name'), keys: sumOf(all('keys'), 'key'), members: bodies.length }
   }
 }
 
-function loadsOf(body: unknown): ClientLoad[] {
+function loadsOf(body: unknown, list: string): Load[] {
   const seconds = Math.max(1, numberField(body, 'window_ms') / 1000)
-  return listField(body, 'clients').map((load) => {
+  return listField(body, list).map((load) => {
     const text = (field: string): string => textField(fieldOf(load, 'client'), field)
     const [user, certificate] = [text('user'), text('certificate')]
     const name = `${user && `${user}@`}${text('address')}${certificate && certificate !== user ? ` CN=${certificate}` : ''} ${text('agent')}`
     return {
       name: plainText(name.trim()),
-      prefix: bytesField(load, 'key'),
+      key: bytesField(load, 'key'),
       callsPerSecond: numberField(load, 'calls') / seconds,
       bytesPerSecond: numberField(load, 'bytes') / seconds,
       failedPerSecond: numberField(load, 'failed') / seconds,
@@ -78,13 +82,13 @@ function loadsOf(body: unknown): ClientLoad[] {
   })
 }
 
-const busiestFirst = (a: ClientLoad, b: ClientLoad): number => b.callsPerSecond - a.callsPerSecond
+const busiestFirst = (a: Load, b: Load): number => b.callsPerSecond - a.callsPerSecond
 
-function sumOf(loads: ClientLoad[]): ClientLoad[] {
-  const sums = new Map<string, ClientLoad>()
+function sumOf(loads: Load[], by: 'name' | 'key'): Load[] {
+  const sums = new Map<string, Load>()
   for (const load of loads.sort(busiestFirst)) {
-    const sum = sums.get(load.name)
-    if (sum === undefined) sums.set(load.name, load)
+    const sum = sums.get(load[by])
+    if (sum === undefined) sums.set(load[by], load)
     else for (const field of ['callsPerSecond', 'bytesPerSecond', 'failedPerSecond'] as const) sum[field] += load[field]
   }
   return [...sums.values()].sort(busiestFirst)

@@ -30,6 +30,8 @@ export function inputById(id: string): HTMLInputElement {
   throw new TypeError(`#${id} is not an input`)
 }
 
+export const isShown = (one: Element): boolean => one.getClientRects().length > 0
+
 /** Returns a row of a table: its title, and numbers. */
 export function tableRow(title: Child, ...numbers: readonly string[]): HTMLElement {
   const head = element('th', '', title)

@@ -32,6 +32,21 @@ const isLocal = (url: string): boolean => /^(localhost|127\..*|\[::1\]|0\.0\.0\.
 export const isReachable = (url: string, page: string): boolean =>
   /^https?:/.test(url) && URL.canParse(url) && (!isLocal(url) || isLocal(page))
 
+/** Returns the URL of a path at a member. `base` is its client URL, or empty for the member that served the page. */
+export const urlAt = (base: string, path: string): string =>
+  (base === '' || base.endsWith('/') ? base : `${base}/`) + path
+
+/**
+ * Returns the client URLs that a member's status page may connect to. They are in its content security policy, which
+ * needs no login, unlike the member list.
+ * @throws GatewayRefused if the member serves no page.
+ */
+export async function fetchPageUrls(base: string): Promise<string[]> {
+  const { ok, headers } = await ask(urlAt(base, 'ui/page.css'), { method: 'HEAD' })
+  if (!ok) throw new GatewayRefused('off', 'No status page.')
+  return headers.get('Content-Security-Policy')?.match(/https?:\/\/\w[^\s;]*/g) ?? []
+}
+
 /** Fetches a path of this member as text. `path` is relative to the page, which may be behind a proxy. */
 export async function fetchText(path: string): Promise<string> {
   const response = await ask(path, {})
@@ -59,7 +74,7 @@ export class GatewayClient {
     // A page loaded over HTTPS never sends the token over plain HTTP, which browsers allow for loopback addresses.
     const token = base.startsWith('http:') && location.href.startsWith('https:') ? undefined : this.#token
     const headers = { 'Content-Type': 'application/json', ...(token && { Authorization: token }) }
-    const url = `${base === '' || base.endsWith('/') ? base : `${base}/`}v3/${path}`
+    const url = urlAt(base, `v3/${path}`)
     const response = await ask(url, { method: 'POST', headers, body: JSON.stringify(request) }, timeoutMs)
     if (response.ok) return JSON.parse(response.text)
     throw refusalOf(response.status, response.text)
@@ -83,14 +98,20 @@ async function ask(
   url: string,
   options: RequestInit,
   timeoutMs = TIMEOUT_MS,
-): Promise<{ ok: boolean; status: number; text: string }> {
+): Promise<{ ok: boolean; status: number; headers: Headers; text: string }> {
+  let response: Response, text: string
   try {
-    const response = await fetch(url, { ...options, cache: 'no-store', signal: AbortSignal.timeout(timeoutMs) })
-    return { ok: response.ok, status: response.status, text: await response.text() }
+    response = await fetch(url, { ...options, cache: 'no-store', signal: AbortSignal.timeout(timeoutMs) })
+    text = await response.text()
   } catch (error) {
     const isSlow = error instanceof DOMException && /^(Timeout|Abort)Error$/.test(error.name)
     throw new GatewayRefused('lost', isSlow ? `No response within ${timeoutMs / 1000} s.` : 'No connection.')
   }
+  const { ok, status, headers } = response
+  // A member answers none of these requests with HTML. A proxy's page of an error or a login must not pass for its data.
+  if (headers.get('Content-Type')?.startsWith('text/html') === true)
+    throw new GatewayRefused('lost', `A proxy responded in place of the member, with status ${status}.`)
+  return { ok, status, headers, text }
 }
 
 function refusalOf(status: number, text: string): GatewayRefused {

@@ -2,9 +2,10 @@
 
 import { backupLines, witnessTexts } from '../status/index.js'
 import { DomRows, element, elementById, setText } from './dom.js'
-import { type Problem, isDown, leaderOf, nameOf, problemsOf, votersOf } from './problems.js'
+import { type Problem, isDown, isUnknown, leaderOf, nameOf, problemsOf, votersOf } from './problems.js'
+import { peerStateFromMetrics } from './members.js'
 import type { PageModel } from './page-model.js'
-import { capitalized, clockText } from './words.js'
+import { capitalized, clockText, listText } from './words.js'
 
 /** Time that a state must last before screen readers announce it. */
 const ANNOUNCED_AFTER_MS = 3000
@@ -20,10 +21,12 @@ export class HealthSummaryView {
       root.className = problem.isCritical ? 'critical' : 'warning'
       setText(title, `${problem.title}.`)
       setText(advice, problem.advice)
-      link.href = `ui/manual/${problem.manual}`
+      link.hidden = this.#manualUrl === undefined
+      link.href = `${this.#manualUrl ?? ''}${problem.manual}`
     }
     return { root, show }
   })
+  #manualUrl: string | undefined
   #clusterId = ''
   #announced = ''
   #wanted = ''
@@ -43,6 +46,7 @@ export class HealthSummaryView {
     setText(elementById('summary'), `${this.#clusterId && `Cluster ${this.#clusterId}: `}${summaryOf(model)}`)
     const isHeard = eventHistories.some(({ backup }) => backup !== undefined)
     setText(elementById('backup'), isHeard ? `${capitalized(backupLines(eventHistories).join('. '))}.` : '')
+    this.#manualUrl = model.manualUrl
     this.#problems.show(problems, (problem) => problem.title)
     elementById('problems').hidden = problems.length === 0
     const self = model.members.find(({ isSelf }) => isSelf)
@@ -66,18 +70,26 @@ export class HealthSummaryView {
 }
 
 function summaryOf(model: PageModel): string {
-  const { members } = model
+  const { members, metrics, heardMs } = model
   if (members.length === 0) return 'No data from the cluster yet.'
-  const present = members.filter((member) => member.status !== undefined || member.isLinked === true).length
-  const count = members.some(isDown) || present < members.length ? `${present} of ${members.length}` : `${present}`
+  const unknown = members.filter(isUnknown)
+  if (unknown.length === members.length) {
+    const up = members.filter(({ id, isSelf }) => isSelf || (metrics && peerStateFromMetrics(metrics, id).isLinked))
+    return `The state is unknown. At ${clockText(heardMs)}: ${upText(up.length, members.length)}`
+  }
+  const present = members.filter((member) => !isDown(member)).length - unknown.length
+  const unheard = unknown.length === 0 ? '' : ` The state of ${listText(unknown.map(nameOf))} is unknown.`
   const leader = leaderOf(model)
-  const leading = members.find(({ id }) => id === leader)
+  const leading = members.find((member) => member.id === leader && !isDown(member))
   const led = leading === undefined ? '' : ` ${nameOf(leading)} is the leader.`
   // The causes are in the list of problems.
   const [witness] = witnessTexts(votersOf(model))
   const pair = witness === undefined ? '' : ` ${capitalized(witness)}.`
-  return `${count} member${members.length === 1 ? '' : 's'} up.${led}${pair}${heldText(model)}`
+  return `${upText(present, members.length)}${unheard}${led}${pair}${heldText(model)}`
 }
+
+const upText = (up: number, all: number): string =>
+  `${up < all ? `${up} of ` : ''}${all} member${all === 1 ? '' : 's'} up.`
 
 /** Returns a notice if the cluster waits for an operator to raise its version; otherwise an empty text. */
 function heldText({ metrics }: PageModel): string {

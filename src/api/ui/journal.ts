@@ -1,7 +1,7 @@
 // Reads the problems, actions, broken links and build of each member that the browser reaches, from `quorate/journal`.
 
 import { type ProblemsAndBackup, type WitnessReport, parseJournal } from '../status/index.js'
-import { fetchText, isReachable } from './gateway.js'
+import { fetchText, isReachable, urlAt } from './gateway.js'
 import type { Release } from './words.js'
 
 export interface HistoryStep {
@@ -49,10 +49,8 @@ export interface MemberEventHistory extends ProblemsAndBackup {
  */
 export async function readEventHistory(urls: readonly string[]): Promise<MemberEventHistory> {
   const reachable = urls.filter((url) => url === '' || isReachable(url, location.href))
-  const read = async (url: string): Promise<MemberEventHistory> => {
-    const base = url === '' || url.endsWith('/') ? url : `${url}/`
-    return eventHistoryOf(JSON.parse(await fetchText(`${base}quorate/journal`)))
-  }
+  const read = async (url: string): Promise<MemberEventHistory> =>
+    eventHistoryOf(JSON.parse(await fetchText(urlAt(url, 'quorate/journal'))))
   return Promise.any(reachable.map(read)).catch(() => eventHistoryOf({}))
 }
 

@@ -1,14 +1,12 @@
 // The value of one revision, and its difference from another. Secrets are in the page only while the user asks for
 // them.
 
+import { gap, renderDiff } from './diff-view.js'
 import { element, setText } from './dom.js'
-import { countText } from './words.js'
+import type { ReadableValue } from './readable.js'
 
 /** Characters of a value that are shown. */
 const TEXT_SHOWN = 256 * 1024
-/** Lines of a difference that are shown, and characters of each. */
-const [LINES_SHOWN, LINE_SHOWN] = [2000, 4096]
-const TAGS: Readonly<Record<string, string>> = { '+': 'ins', '-': 'del' }
 
 export interface Comparison {
   /** The other value; empty for a deletion. */
@@ -25,16 +23,31 @@ export async function renderKeyValue(key: string, value: string | undefined, oth
   const pre = (id: string): HTMLElement => Object.assign(element('pre'), { id, tabIndex: 0 })
   const [diff, text, cut] = [pre('diff'), pre('value'), element('p', 'note')]
   const reveal = Object.assign(element('button'), { id: 'reveal' })
+  const indent = Object.assign(document.createElement('input'), { id: 'indent', type: 'checkbox', checked: true })
+  const option = element('label', 'option note', indent, ' Indent JSON')
   let form: 'masked' | 'open' = 'masked'
-  const show = async (): Promise<void> => {
-    const lines = other === undefined ? [] : await diffLines(before[form], now[form])
-    const same =
-      other?.value === (value ?? '') ? 'The values are equal.' : 'The values differ only in what is not shown.'
-    diff.replaceChildren(...(lines.length === 0 ? [element('span', 'gap', same)] : linesOf(lines)))
-    setText(text, now[form].slice(0, TEXT_SHOWN))
-    setText(cut, now[form].length > TEXT_SHOWN ? 'Only the start is shown. All of it: quorate get' : '')
-    setText(reveal, form === 'masked' ? 'Show secret data' : 'Hide secret data')
+  const jsonOf = (one: ReadableValue): string | undefined => (one[form] === one.open ? one.indented : undefined)
+  const indentedOf = (one: ReadableValue): string | undefined =>
+    one[form] === '' ? '' : indent.checked ? jsonOf(one) : undefined
+  const changes = async (): Promise<HTMLElement[]> => {
+    if (other?.value === (value ?? '')) return [gap('The values are equal.')]
+    const [from, to] = [indentedOf(before), indentedOf(now)]
+    // If only one side were indented, every line would differ.
+    const isJson = from !== undefined && to !== undefined
+    if (isJson && from !== to) return renderDiff(await diffLines(from, to))
+    const lines = renderDiff(await diffLines(before[form], now[form]))
+    if (lines.length === 0) return [gap('The values differ only in what is not shown.')]
+    return isJson ? [gap('Only white space differs. As stored:'), ...lines] : lines
   }
+  const show = async (): Promise<void> => {
+    if (other !== undefined) diff.replaceChildren(...(await changes()))
+    const whole = indentedOf(now) ?? now[form]
+    setText(text, whole.slice(0, TEXT_SHOWN))
+    setText(cut, whole.length > TEXT_SHOWN ? 'Only the start is shown. All of it: quorate get' : '')
+    setText(reveal, form === 'masked' ? 'Show secret data' : 'Hide secret data')
+    option.hidden = jsonOf(now) === undefined
+  }
+  indent.addEventListener('change', () => void show())
   reveal.addEventListener('click', () => {
     form = form === 'masked' ? 'open' : 'masked'
     void show()
@@ -45,19 +58,7 @@ export async function renderKeyValue(key: string, value: string | undefined, oth
   const parts = [
     ...([now, before].some(({ masked, open }) => masked !== open) ? [reveal] : []),
     ...(other === undefined ? [] : [heading('Changes', other.choice), diff]),
-    ...(value === undefined ? [] : [heading('Value'), text, cut]),
+    ...(value === undefined ? [] : [heading('Value', option), text, cut]),
   ]
   return Object.assign(element('div', '', ...parts), { id: 'key-content' })
-}
-
-function linesOf(lines: readonly string[]): HTMLElement[] {
-  const shown: HTMLElement[] = []
-  for (const line of lines.slice(0, LINES_SHOWN)) {
-    const [sign, rest] = [line.charAt(0), line.slice(1)]
-    // Truncate each line, so that one very long line does not push the others out of view.
-    const text = `${sign} ${rest.length > LINE_SHOWN ? `${rest.slice(0, LINE_SHOWN)}… (cut)` : rest}`
-    shown.push(sign === '@' ? element('span', 'gap', line) : element(TAGS[sign] ?? 'span', '', text))
-  }
-  const left = lines.length - shown.length
-  return left === 0 ? shown : [...shown, element('span', 'gap', `${countText(left)} more lines: quorate history`)]
 }

@@ -46,7 +46,8 @@ export async function readKeyDetails(gateway: GatewayClient, at: PageAddress): P
   if (isOlder) links.unshift(linkTo('Newest', { ...at, revision: 0, against: 0 }))
   const revisions = element('nav', '', ...links)
   Object.assign(revisions, { id: 'revisions', ariaLabel: 'Revisions', hidden: links.length === 0 })
-  const head = [element('h3', 'key', key.length > KEY_SHOWN ? shortKeyText(key) : keyText(key)), revisions]
+  const title = element('h3', 'key', key.length > KEY_SHOWN ? shortKeyText(key) : keyText(key))
+  const head = [Object.assign(title, { tabIndex: -1 }), revisions]
   const compacted = compactRevision > 0 ? `History before revision ${countText(compactRevision)} is compacted.` : ''
   if (chosen === undefined) {
     const upTo = revision === 0 ? '' : ` up to ${countText(revision)}`

@@ -11,8 +11,8 @@ import {
   textField,
 } from './gateway.js'
 import { type KeySearchResult, searchKeys } from './key-search.js'
-import { shortKeyText } from './key-text.js'
-import type { PageAddress } from './location.js'
+import { keyText, parseUrlText, shortKeyText } from './key-text.js'
+import { type PageAddress, parseAddress } from './location.js'
 import { bytesText, countText } from './words.js'
 
 const PAGE_KEYS = 50
@@ -30,6 +30,11 @@ export const leaseText = (id: string): string => (id === '' ? '' : BigInt.asUint
 export async function readKeyPage(gateway: GatewayClient, at: PageAddress, signal: AbortSignal): Promise<KeyPage> {
   const { prefix, search, deleted, from } = at
   const found = await (search === '' ? readLevel(gateway, at) : searchKeys(gateway, at, PAGE_KEYS, signal))
+  const meant = found.entries.length === 0 && search + from === '' ? await otherReadings(gateway, at) : []
+  if (meant.length > 0) {
+    const rows = meant.map((other) => tableRow(linkTo(shortKeyText(other), { prefix: other, deleted }), '', ''))
+    return { rows, next: '', note: 'No keys. Did you mean this prefix?' }
+  }
   const entries = found.entries.map((entry) => ({
     entry,
     key: bytesField(entry, 'key'),
@@ -64,6 +69,21 @@ async function readLevel(gateway: GatewayClient, { prefix, from, deleted }: Page
   const body = await gateway.call('', 'quorate/keys', request, USER_READ_TIMEOUT_MS)
   const entries = listField(body, 'entries')
   return { entries, next: bytesField(body, 'next'), note: entries.length === 0 ? 'No keys.' : '' }
+}
+
+/**
+ * Returns the prefixes with keys that the user may have meant by `%XX`: a real name that was put into the URL as it is,
+ * or a name that a command has printed with escapes.
+ */
+async function otherReadings(gateway: GatewayClient, at: PageAddress): Promise<string[]> {
+  const readings = new Set([
+    parseAddress(location.hash.replaceAll('%', '%25')).prefix,
+    parseUrlText(keyText(at.prefix)),
+  ])
+  readings.delete(at.prefix)
+  const ifUsed = async (prefix: string): Promise<string[]> =>
+    (await readLevel(gateway, { ...at, prefix }).catch(() => undefined))?.entries.length ? [prefix] : []
+  return (await Promise.all([...readings].map(ifUsed))).flat()
 }
 
 /** Returns the key that was created first; undefined if the user may not read all keys below `prefix`. */

@@ -1,6 +1,6 @@
 // Keys and values in the page. Both are strings with one character per byte, as `atob` returns them.
 
-const KEY_UNSAFE = /[%\p{C}\p{Zl}\p{Zp}]/gu
+const KEY_UNSAFE = /[⟨\p{C}\p{Zl}\p{Zp}]/gu
 const VALUE_UNSAFE = /(?![\t\n])[\p{C}\p{Zl}\p{Zp}]/gu
 
 const bytesOf = (text: string): string =>
@@ -16,29 +16,39 @@ function decoded(bytes: string): string | undefined {
   }
 }
 
-const hexOf = (bytes: string, mark: string): string =>
-  Array.from(bytes, (byte) => mark + byte.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')).join('')
+/** Writes each byte as `form`, with two hex digits in place of `XX`. */
+const hexOf = (bytes: string, form: string): string =>
+  Array.from(bytes, (byte) => form.replace('XX', byte.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0'))).join(
+    '',
+  )
 
-function escaped(bytes: string, unsafe: RegExp, mark: string): string {
+// src/base/terminal-text.ts escapes the same bytes for the commands. A test checks that they agree.
+function escaped(bytes: string, unsafe: RegExp, form: string): string {
   const text = decoded(bytes)
-  if (text !== undefined) return text.replace(unsafe, (character) => hexOf(bytesOf(character), mark))
-  return bytes.replace(new RegExp(`${unsafe.source}|[\\x80-\\xff]`, 'gu'), (byte) => hexOf(byte, mark))
+  if (text !== undefined) return text.replace(unsafe, (character) => hexOf(bytesOf(character), form))
+  return bytes.replace(new RegExp(`${unsafe.source}|[\\x80-\\xff]`, 'gu'), (byte) => hexOf(byte, form))
 }
 
-// The next two functions are duplicated in src/base/terminal-text.ts, for the commands. A test checks that they agree.
+/**
+ * Returns a key in one line, with `⟨XX⟩` for control characters, direction marks and bytes that are not UTF-8. The form
+ * takes both these texts and real names, so it cannot use `%XX` or `\xXX`: URLs and systemd's units have those.
+ */
+export const keyText = (key: string): string => escaped(key, KEY_UNSAFE, '⟨XX⟩')
 
-/** Returns a key in one line, with `%XX` for control characters, direction marks and bytes that are not UTF-8. */
-export const keyText = (key: string): string => escaped(key, KEY_UNSAFE, '%')
+/** Returns a value for display. It escapes like `keyText`, but as `\xXX`, and keeps line breaks and tabs. */
+export const valueText = (value: string): string => escaped(value, VALUE_UNSAFE, '\\xXX')
 
-/** Returns a value for display. It escapes like `keyText`, but as `\xXX`, and keeps line breaks, tabs and `%`. */
-export const valueText = (value: string): string => escaped(value, VALUE_UNSAFE, '\\x')
+const KEY_ESCAPE = new RegExp(bytesOf('⟨([\\dA-Fa-f]{2})⟩'), 'g')
+const byteOf = (_: string, hex: string): string => String.fromCharCode(parseInt(hex, 16))
 
-/** Reverses `keyText` and `urlText`. A `%` without two digits stands for itself. */
-export const parseKey = (text: string): string =>
-  bytesOf(text).replace(/%([\da-f]{2})/gi, (_, hex: string) => String.fromCharCode(parseInt(hex, 16)))
+/** Reverses `keyText`. */
+export const parseKey = (text: string): string => bytesOf(text).replace(KEY_ESCAPE, byteOf)
 
 /** Returns a key as a part of a URL. */
-export const urlText = (key: string): string => key.replace(/[^\w/.~-]/g, (byte) => hexOf(byte, '%'))
+export const urlText = (key: string): string => key.replace(/[^\w/.~-]/g, (byte) => hexOf(byte, '%XX'))
+
+/** Reverses `urlText`. A `%` without two digits stands for itself. */
+export const parseUrlText = (text: string): string => bytesOf(text).replace(/%([\da-f]{2})/gi, byteOf)
 
 const NAME_SHOWN = 200
 

@@ -2,7 +2,7 @@
 //
 //   #cluster     #space?prefix=/a/     #keys?prefix=/a/&search=web&key=/a/web&revision=7&against=5
 
-import { parseKey, urlText } from './key-text.js'
+import { parseUrlText, urlText } from './key-text.js'
 
 export const VIEWS = ['cluster', 'space', 'keys'] as const
 
@@ -27,7 +27,7 @@ export interface PageAddress {
 export function parseAddress(fragment: string): PageAddress {
   const [, name = '', query = ''] = /^#?(?:(\w+)(?:\?|$))?(.*)/s.exec(fragment) ?? []
   const fields = new Map(query.split('&').map((field) => [field.split('=', 1)[0], field.replace(/^[^=]*=?/, '')]))
-  const bytes = (field: string): string => parseKey(fields.get(field) ?? '')
+  const bytes = (field: string): string => parseUrlText(fields.get(field) ?? '')
   const count = (field: string): number => (/^\d{1,15}$/.test(bytes(field)) ? Number(bytes(field)) : 0)
   return {
     view: VIEWS.find((view) => view === name) ?? 'cluster',

@@ -42,14 +42,18 @@ export class MembersView {
  * Names the value for `--cors` if running members give no status, and may not know this page's address. The browser
  * does not tell a page whether its request was refused or lost.
  */
-function corsAdvice({ members, refused }: PageModel): string {
+function corsAdvice({ members, refused, lost }: PageModel): string {
   const { origin, protocol, hostname, port, href } = location
   const urlsOf = ({ clientUrls }: MemberView): string[] => clientUrls.filter((url) => isReachable(url, href))
   const silent = members.filter((member) => member.isLinked && !member.status && urlsOf(member).length > 0)
   const isAtClientUrl = members.flatMap(urlsOf).some((url) => new URL(url).origin === origin)
-  if (refused !== undefined || silent.length === 0 || isAtClientUrl) return ''
+  if ((refused ?? lost) !== undefined || silent.length === 0 || isAtClientUrl) return ''
+  const advice = `No details from ${listText(silent.map(nameOf))}. Open this page at a client URL`
+  // No value of --cors lets a page with TLS use a member without it.
+  if (protocol === 'https:' && !silent.flatMap(urlsOf).some((url) => url.startsWith(protocol)))
+    return `${advice}: with https it cannot use their http URLs.`
   const value = `${protocol}//${hostname}:${port || (protocol === 'https:' ? '443' : '80')}`
-  return `No details from ${listText(silent.map(nameOf))}. Open this page at a client URL, or start the members with --cors=${value}`
+  return `${advice}, or start the members with --cors=${value}`
 }
 
 function makeRow(): DomRow<Shown> {
@@ -66,7 +70,8 @@ function makeRow(): DomRow<Shown> {
     note.className = member.isSelf ? 'note' : 'note wide'
     setText(note, member.isSelf ? 'serves this page' : member.name === '' ? '' : member.id)
     const isLeader = member.id === leaderOf(model) && !isDown(member)
-    setText(role, isLeader ? 'leader' : member.isLearner ? 'learner' : 'voter')
+    const listed = member.isLearner === undefined ? NO_VALUE_TEXT : member.isLearner ? 'learner' : 'voter'
+    setText(role, isLeader ? 'leader' : listed)
     const word = whyBehind(member, model) === undefined ? healthOf(member) : 'unhealthy'
     health.dataset['kind'] = isLeader && word === 'ok' ? 'leader' : word
     setText(health, word)

@@ -5,13 +5,18 @@ import { findDiskStall } from '../progress/index.js'
 import {
   type GatewayClient,
   GatewayRefused,
+  fetchPageUrls,
   fieldOf,
   isReachable,
   listField,
   numberField,
   textField,
+  urlAt,
 } from './gateway.js'
+import { readEventHistory } from './journal.js'
 import type { MetricsText } from './metrics-text.js'
+
+export const MANUAL_PATH = 'ui/manual/'
 
 export interface ReportedMemberStatus {
   readonly version: string
@@ -30,12 +35,16 @@ export interface MemberView {
   readonly id: string
   /** Name; empty while it is unknown. */
   readonly name: string
-  readonly isLearner: boolean
+  /** Undefined without the member list. */
+  readonly isLearner: boolean | undefined
   readonly clientUrls: readonly string[]
   readonly isSelf: boolean
   /** Status that the member reported; undefined when the browser got none. */
   readonly status: ReportedMemberStatus | undefined
-  /** Whether the member that served the page is connected to this one; undefined when unknown. */
+  /**
+   * Whether the member that served the page is connected to this one; undefined when unknown. While that member does
+   * not respond, the browser's own connections count instead.
+   */
   readonly isLinked: boolean | undefined
   /** Whether it is an etcd member. */
   readonly isEtcd: boolean
@@ -43,12 +52,7 @@ export interface MemberView {
   readonly matched: number | undefined
 }
 
-export interface MemberListRow {
-  readonly id: string
-  readonly name: string
-  readonly isLearner: boolean
-  readonly clientUrls: readonly string[]
-}
+export type MemberListRow = Pick<MemberView, 'id' | 'name' | 'isLearner' | 'clientUrls'>
 
 const hexOf = (id: string): string => BigInt(id === '' ? 0 : id).toString(16)
 
@@ -61,15 +65,51 @@ export async function listMembers(gateway: GatewayClient): Promise<readonly Memb
     isLearner: fieldOf(member, 'isLearner') === true,
     clientUrls: listField(member, 'clientURLs').map(String),
   }))
-  return members.sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }))
+  return members.sort(byName)
 }
 
-/** Lists the members from /metrics, for when the JSON gateway is unavailable. Only their IDs are known. */
-export const membersOfMetrics = (metrics: MetricsText): readonly MemberListRow[] =>
-  metrics
-    .samples('etcd_network_known_peers')
-    .filter(({ value }) => value === 1)
-    .map(({ labels }) => ({ id: labels['Remote'] ?? '', name: '', isLearner: false, clientUrls: [] }))
+const byName = (a: MemberListRow, b: MemberListRow): number => a.name.localeCompare(b.name, 'en', { numeric: true })
+
+/** Lists the members without the JSON gateway, as before a login: their IDs from /metrics, the rest from their journals. */
+export class PublicMembers {
+  /** Client URLs at which no member has responded yet. */
+  #unknownUrls: Set<string> | undefined
+  readonly #found = new Map<string, Pick<MemberListRow, 'name' | 'clientUrls'>>()
+
+  list(metrics: MetricsText): readonly MemberListRow[] {
+    return metrics
+      .samples('etcd_network_known_peers')
+      .filter(({ value }) => value === 1)
+      .map(({ labels: { Remote: id = '' } }) => ({
+        id,
+        name: '',
+        isLearner: undefined,
+        clientUrls: [],
+        ...this.#found.get(id),
+      }))
+      .sort(byName)
+  }
+
+  /** Asks the client URLs whose member is still unknown. Never rejects. */
+  async search(): Promise<void> {
+    const unknown = (this.#unknownUrls ??= await fetchPageUrls('').then(
+      (urls) => new Set(['', ...urls]),
+      () => undefined,
+    ))
+    const identify = async (url: string): Promise<void> => {
+      const { id, name } = await readEventHistory([url])
+      if (id === '' || !unknown?.delete(url)) return
+      this.#found.set(id, { name, clientUrls: [...(this.#found.get(id)?.clientUrls ?? []), url].filter(Boolean) })
+    }
+    await Promise.all([...(unknown ?? [])].map(identify))
+  }
+}
+
+/** Returns the URL of the manual at one of these members; undefined if none has `--enable-ui`. */
+export function findManual(members: readonly MemberListRow[]): Promise<string | undefined> {
+  const urls = members.flatMap(({ clientUrls }) => clientUrls).filter((url) => isReachable(url, location.href))
+  return Promise.any(urls.map((url) => fetchPageUrls(url).then(() => urlAt(url, MANUAL_PATH)))).catch(() => undefined)
+}
 
 export const localIdFromMetrics = (metrics: MetricsText): string =>
   metrics.samples('etcd_server_id').find(({ value }) => value === 1)?.labels['server_id'] ?? ''

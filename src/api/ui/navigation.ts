@@ -1,7 +1,7 @@
 // Shows the view that the address names. The space and the keys are read when the user navigates, signs in or presses
 // Show, never by a timer: measuring a large store is work for the member.
 
-import { inputById, linkTo, elementById } from './dom.js'
+import { inputById, isShown, linkTo, elementById } from './dom.js'
 import type { GatewayClient } from './gateway.js'
 import { keyText, parseKey, shortKeyText } from './key-text.js'
 import { KeysView } from './keys-view.js'
@@ -17,16 +17,28 @@ export class Navigation {
   /** The login session for which the shown data was read; undefined while the user has no access. */
   #session: number | undefined
   #at = parseAddress(location.hash)
+  /** Whether the next change of address reads everything again. */
+  #isStale = false
 
   constructor(gateway: GatewayClient) {
     this.#gateway = gateway
     this.#browsers = { space: new SpaceView(gateway), keys: new KeysView(gateway) }
-    window.addEventListener('hashchange', () => this.#open(this.#at))
+    window.addEventListener('hashchange', () => this.#open(this.#isStale ? undefined : this.#at))
+    // A link to the current address causes no `hashchange`.
+    document.addEventListener('click', ({ target, ctrlKey, metaKey, shiftKey }) => {
+      const link = target instanceof Element ? target.closest('a') : null
+      if (link?.getAttribute('href') !== location.hash || ctrlKey || metaKey || shiftKey) return
+      this.#open()
+      this.#focusView()
+    })
     elementById('prefix-form').addEventListener('submit', (event) => {
       event.preventDefault()
       const { view, deleted } = this.#at
+      const prefix = parseKey(inputById('prefix').value)
       const search = view === 'keys' ? parseKey(inputById('search').value.trim()) : ''
-      const fragment = toUrlFragment({ view, deleted, search, prefix: parseKey(inputById('prefix').value) })
+      const key = prefix === this.#at.prefix && search === this.#at.search ? this.#at.key : ''
+      const fragment = toUrlFragment({ view, deleted, search, prefix, key })
+      this.#isStale = true
       if (fragment === toUrlFragment(this.#at)) this.#open()
       else location.hash = fragment
     })
@@ -45,6 +57,8 @@ export class Navigation {
   /** Shows the view that the URL names. Data already loaded for `before`, the previous address, is reused. */
   #open(before?: PageAddress): void {
     const at = (this.#at = parseAddress(location.hash))
+    const hadFocus = document.activeElement !== document.body
+    this.#isStale = false
     const shown = before?.view === at.view ? before : undefined
     const isBrowsing = at.view !== 'cluster' && this.#session !== undefined
     document.documentElement.dataset['view'] = at.view
@@ -62,6 +76,15 @@ export class Navigation {
       if (isBrowsing && view === at.view) browser.open(at, shown)
       else browser.clear()
     }
+    // The focus is lost if its element has been hidden or replaced.
+    const focused = document.activeElement ?? document.body
+    if (hadFocus && (focused === document.body || !isShown(focused))) this.#focusView()
+  }
+
+  #focusView(): void {
+    const { view } = this.#at
+    if (view === 'cluster' || this.#session === undefined) elementById(`${view}-tab`).focus()
+    else this.#browsers[view].focus()
   }
 }
 

@@ -12,12 +12,14 @@ import {
 } from './gateway.js'
 import { type MemberEventHistory, readEventHistory } from './journal.js'
 import {
+  MANUAL_PATH,
   type MemberListRow,
   type MemberView,
+  PublicMembers,
   type ReportedMemberStatus,
   askStatus,
+  findManual,
   listMembers,
-  membersOfMetrics,
   peerStateFromMetrics,
   localIdFromMetrics,
   statusOfMetrics,
@@ -44,6 +46,8 @@ export interface PageModel {
   /** Id of the member that served the page. */
   readonly self: string
   readonly members: readonly MemberView[]
+  /** URL of the manual at a member that responds; undefined if there is none. */
+  readonly manualUrl: string | undefined
   /** Index that each member should have stored by now; 0 in the first seconds. */
   readonly mark: number
   /** Event history of each member that was asked; the first is that of the member that served the page. */
@@ -66,6 +70,7 @@ export class PageModelLoader {
   #rates: RatesAndLatencies | undefined
   /** The member list that the gateway returned last. */
   #listed: readonly MemberListRow[] = []
+  readonly #public = new PublicMembers()
   /**
    * The cluster's newest index at each refresh, and the time by which all members should have stored it. The first
    * entry is the latest one that is due.
@@ -97,7 +102,9 @@ export class PageModelLoader {
     const newest = this.#metricsWindow.newest
     const metrics = newest?.metrics
     const self = metrics === undefined ? '' : localIdFromMetrics(metrics)
-    const listed = this.#listed.length > 0 || metrics === undefined ? this.#listed : membersOfMetrics(metrics)
+    // Do not wait: a URL that the browser cannot reach may take seconds to fail.
+    if (lost === undefined && this.#listed.length === 0) void this.#public.search()
+    const listed = this.#members()
     // The status of newly listed members was not requested yet.
     const missing = listed.filter(({ id }) => !statuses.has(id))
     for (const [id, status] of refused === undefined ? await this.#askAll(missing) : []) statuses.set(id, status)
@@ -105,12 +112,18 @@ export class PageModelLoader {
     const isWriteOld = lost === undefined && (metrics?.total('quorate_disk_oldest_write_seconds') ?? 0) >= 1
     const stall =
       isWriteOld && statuses.get(self) === undefined ? findDiskStall([await fetchHealthFailure()]) : undefined
+    const responding = listed.filter(
+      ({ id }) => statuses.get(id) ?? eventHistories.some((history) => history.id === id),
+    )
     const members = listed.map((member): MemberView => {
       const { id } = member
       const isSelf = id === self
       const known = { ...member, isSelf }
-      if (lost !== undefined || metrics === undefined)
-        return { ...known, status: statuses.get(id), isLinked: undefined, isEtcd: false, matched: undefined }
+      if (lost !== undefined || metrics === undefined) {
+        // If no member responds, the fault may be in the browser's network.
+        const isLinked = responding.includes(member) ? true : isSelf && responding.length > 0 ? false : undefined
+        return { ...known, status: statuses.get(id), isLinked, isEtcd: false, matched: undefined }
+      }
       const own = isSelf ? { ...statusOfMetrics(metrics, self), stall } : undefined
       return { ...known, status: statuses.get(id) ?? own, ...peerStateFromMetrics(metrics, id) }
     })
@@ -122,12 +135,13 @@ export class PageModelLoader {
       refused: lost === undefined ? refused : undefined,
       self,
       members,
+      manualUrl: lost === undefined ? MANUAL_PATH : await findManual(responding),
       mark,
       eventHistories,
       metrics,
       rates: this.#rates,
       session,
-      loads: session === this.#gateway.session ? loads : undefined,
+      loads,
       space: this.#spaceFor(refused === undefined && isShortOfSpace(metrics)),
     }
   }
@@ -156,11 +170,16 @@ export class PageModelLoader {
     this.#listed = await listMembers(this.#gateway)
   }
 
+  #members(): readonly MemberListRow[] {
+    const metrics = this.#metricsWindow.newest?.metrics
+    return this.#listed.length > 0 || metrics === undefined ? this.#listed : this.#public.list(metrics)
+  }
+
   /** Returns the other members, except those that run etcd: they report neither an event history nor their clients. */
   #otherQuorateMembers(): readonly MemberListRow[] {
     const metrics = this.#metricsWindow.newest?.metrics
     const self = metrics === undefined ? '' : localIdFromMetrics(metrics)
-    return this.#listed.filter(({ id }) => id !== self && !(metrics && peerStateFromMetrics(metrics, id).isEtcd))
+    return this.#members().filter(({ id }) => id !== self && !(metrics && peerStateFromMetrics(metrics, id).isEtcd))
   }
 
   async #askAll(members: readonly MemberListRow[]): Promise<Map<string, ReportedMemberStatus | undefined>> {

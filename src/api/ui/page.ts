@@ -9,7 +9,7 @@ import { EventHistoryView } from './journal-view.js'
 import { LocalMemberView } from './member-view.js'
 import { MembersView } from './members-view.js'
 import { Navigation } from './navigation.js'
-import { PageModelLoader } from './page-model.js'
+import { type PageModel, PageModelLoader } from './page-model.js'
 import { HealthSummaryView } from './health-summary-view.js'
 
 const INTERVAL_MS = 2000
@@ -20,16 +20,25 @@ const gateway = new GatewayClient()
 const loader = new PageModelLoader(gateway)
 let wake = (): void => undefined
 const localView = new LocalMemberView()
-const views = [
+/** Views that depend on the user. */
+const userViews = [
   new HealthSummaryView(),
-  new AccessView(gateway, () => wake()),
-  new MembersView(),
-  new EventHistoryView(),
-  localView,
+  new AccessView(gateway, onLogin),
   new ClientsView(),
   new Navigation(gateway),
 ]
+const views = [...userViews, new MembersView(), new EventHistoryView(), localView]
+let shown: PageModel | undefined
 let heardMs = 0
+
+/** Shows a sign-in or sign-out at once: a refresh takes seconds while a member hangs. */
+function onLogin(): void {
+  const { session, isSignedIn } = gateway
+  const refused = isSignedIn ? undefined : ({ failureKind: 'anonymous', text: '' } as const)
+  if (shown !== undefined)
+    for (const view of userViews) view.show({ ...shown, session, refused, loads: undefined, space: undefined })
+  wake()
+}
 
 const pause = (limitMs: number | undefined): Promise<void> =>
   new Promise((resolve) => {
@@ -43,11 +52,13 @@ window.addEventListener('online', () => wake())
 for (;;) {
   const startedMs = performance.now()
   const model = await loader.observe()
-  if (model.lost === undefined) {
-    // The fetch may fail: a member of an earlier release does not serve history.json.
-    if (model.heardMs - heardMs > SILENCE_MS) localView.remember(await fetchHistory().catch(() => []))
-    heardMs = model.heardMs
-  }
+  // The fetch may fail: a member of an earlier release does not serve history.json.
+  if (model.lost === undefined && model.heardMs - heardMs > SILENCE_MS)
+    localView.remember(await fetchHistory().catch(() => []))
+  if (model.lost === undefined) heardMs = model.heardMs
+  // The data is that of the user before.
+  if (model.session !== gateway.session) continue
+  shown = model
   for (const view of views) view.show(model)
   elementById('main').hidden = false
   await pause(Math.max(0, startedMs + INTERVAL_MS - performance.now()))

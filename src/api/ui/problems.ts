@@ -35,6 +35,9 @@ const FAILED_SHARE = 0.01
 /** Reports whether the member does not respond, and this member is not connected to it. */
 export const isDown = (member: MemberView): boolean => member.status === undefined && member.isLinked === false
 
+/** Reports whether neither the member nor its link tells if it runs. */
+export const isUnknown = (member: MemberView): boolean => member.status === undefined && member.isLinked === undefined
+
 export const nameOf = ({ name, id }: Pick<MemberView, 'name' | 'id'>): string => (name === '' ? id : name)
 
 /** Returns the leader according to the response with the newest term. */
@@ -74,12 +77,17 @@ export const votersOf = ({ members, eventHistories }: PageModel) =>
 
 /**
  * Returns the number of further voters that the cluster can lose; negative without a quorum that stores writes.
- * Undefined if that depends on a voter whose report on the witness the browser does not get.
+ * Undefined if that depends on a state, a role or a report on the witness that the browser does not get.
  */
 function spareOf(model: PageModel): number | undefined {
   const voters = votersOf(model)
+  if (voters.some(isUnknown)) return undefined
   const working = voters.filter((voter) => !isDown(voter) && whyBehind(voter, model) === undefined)
-  if (!isPairWithWitness(voters)) return working.length - Math.floor(voters.length / 2) - 1
+  if (!isPairWithWitness(voters)) {
+    const spare = working.length - Math.floor(voters.length / 2) - 1
+    // Learners that were counted as voters would make this a false promise.
+    return spare > 0 && voters.some(({ isLearner }) => isLearner === undefined) ? undefined : spare
+  }
   if (working.some(({ witness }) => witness === undefined)) return undefined
   return working.length - (working.every(outlastsPartner) ? 1 : 2)
 }
@@ -91,11 +99,9 @@ export function problemsOf(model: PageModel): readonly Problem[] {
   return [...all.filter(({ isCritical }) => isCritical), ...all.filter(({ isCritical }) => !isCritical)]
 }
 
-function contact({ lost, members, self }: PageModel): Problem[] {
+function contact(model: PageModel): Problem[] {
+  const { lost, members } = model
   if (lost === undefined) return []
-  const others = members.filter(({ status, id }) => status !== undefined && id !== self)
-  const own = members.find(({ id }) => id === self)
-  const who = own === undefined ? 'This member' : nameOf(own)
   if (!navigator.onLine)
     return [
       critical(
@@ -104,17 +110,28 @@ function contact({ lost, members, self }: PageModel): Problem[] {
         MANUAL.troubleshooting,
       ),
     ]
-  if (others.length === 0)
-    return [
-      critical(
-        `${who} does not respond`,
-        `${lost.text} It has stopped, or it is unreachable: check its process and the last lines of its log. Retrying every 2 seconds.`,
-        MANUAL.troubleshooting,
-      ),
-    ]
+  const others = members.filter((member) => !member.isSelf && !isUnknown(member))
+  const own = members.find(({ isSelf }) => isSelf)
+  const who = own === undefined ? 'This member' : nameOf(own)
   const rest = `${listText(others.map(nameOf))} still ${others.length === 1 ? 'responds' : 'respond'}`
-  const advice = `${lost.text} ${rest}. Start it again; the last lines of its log say why it stopped. Retrying every 2 seconds.`
-  return [critical(`${who} has stopped or is unreachable`, advice, MANUAL.troubleshooting)]
+  const [title, advice] =
+    others.length === 0
+      ? ['does not respond', 'It has stopped, or it is unreachable: check its process and the last lines of its log.']
+      : ['has stopped or is unreachable', `${rest}. Start it again; the last lines of its log say why it stopped.`]
+  const silence = critical(
+    `${who} ${title}`,
+    `${lost.text} ${advice} Retrying every 2 seconds.`,
+    MANUAL.troubleshooting,
+  )
+  const spare = spareOf(model)
+  if (members.length < 2 || (spare ?? 0) > 0) return [silence]
+  const risk =
+    spare === undefined
+      ? 'losing one more voting member may stop all writes'
+      : spare === 0
+        ? 'losing one more voting member stops all writes'
+        : 'nothing can be written'
+  return [silence, warning('Stop no other member', `While ${who} is down, ${risk}.`, MANUAL.replace)]
 }
 
 /** Reports whether a leader is known to this member or to any that responds. */

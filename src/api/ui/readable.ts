@@ -3,6 +3,7 @@
 // Range.
 
 import { describeValue, parseCompressionFrame, isKubernetesValue } from '../../kubernetes/index.js'
+import { indentJson } from './indent-json.js'
 import { valueText } from './key-text.js'
 import { inflateAhead } from './node-stand-ins.js'
 
@@ -13,6 +14,8 @@ export interface ReadableValue {
   readonly masked: string
   /** Text with secrets revealed; equal to `masked` if the value has none. */
   readonly open: string
+  /** The open text with indentation, if it is JSON. */
+  readonly indented?: string | undefined
 }
 
 const arrayOf = (bytes: string): Uint8Array => Uint8Array.from(bytes, (byte) => byte.charCodeAt(0))
@@ -22,8 +25,12 @@ export async function toReadableValue(key: string, value: string): Promise<Reada
   const frame = parseCompressionFrame(valueBytes)
   if (frame?.isDeflated === true) await inflateAhead(frame.body, frame.objectBytes)
   const { format, text } = await describeValue(keyBytes, valueBytes, { showSecrets: false })
-  if (format !== 'binary')
-    return { masked: text, open: (await describeValue(keyBytes, valueBytes, { showSecrets: true })).text }
+  if (format !== 'binary') {
+    const { text: open } = await describeValue(keyBytes, valueBytes, { showSecrets: true })
+    // Indent before escaping: an escaped carriage return or joiner is no longer JSON.
+    const json = format === 'text' ? indentJson(value) : undefined
+    return { masked: text, open, indented: json && valueText(json) }
+  }
   const open = valueText(value)
   return { masked: isKubernetesValue(keyBytes, valueBytes) ? text : open, open }
 }

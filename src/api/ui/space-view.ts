@@ -4,7 +4,7 @@ import { element, linkTo, elementById, setText, tableRow } from './dom.js'
 import type { GatewayClient } from './gateway.js'
 import { shortKeyText } from './key-text.js'
 import type { PageAddress } from './location.js'
-import { Pane } from './pane.js'
+import { Pane, showReadTime } from './pane.js'
 import { type PrefixSpace, type SpaceUsageTree, readSpace } from './usage.js'
 import { bytesText, countText } from './words.js'
 
@@ -14,7 +14,7 @@ const BLOCK_SHARE_MIN = 0.005
 
 export class SpaceView {
   readonly #gateway: GatewayClient
-  readonly #pane = new Pane(showSpace)
+  readonly #pane = new Pane('space-view', '#space-rows a', showSpace)
 
   constructor(gateway: GatewayClient) {
     this.#gateway = gateway
@@ -26,6 +26,10 @@ export class SpaceView {
     if (prefix !== shown?.prefix) this.#pane.load(() => readSpace(this.#gateway, prefix))
   }
 
+  focus(): void {
+    this.#pane.focus()
+  }
+
   clear(): void {
     this.#pane.clear()
   }
@@ -33,6 +37,7 @@ export class SpaceView {
 
 /** Without `space`, shows only `note`. */
 function showSpace(space: SpaceUsageTree | undefined, note: string): void {
+  showReadTime(space, note)
   elementById('space-figure').hidden = !space?.children.length
   elementById('space-picture').replaceChildren(...(space === undefined ? [] : withRest(space)))
   elementById('space-rows').replaceChildren(...(space === undefined ? [] : rowsOf(space)))

@@ -8,16 +8,9 @@ import { Browser, missingBrowser } from '../../support/browser.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { AUTH_FLAGS, Operator, enableUsers, fill } from '../inspect/support.js'
-import { DESKTOP, MARKUP, PHONE, click, fitsWidth, go, save, textsOf } from './support.js'
+import { DESKTOP, MARKUP, PHONE, click, fitsWidth, go, save, submit, textsOf } from './support.js'
 
 const BINARY = Buffer.from('/odd/\xff\x00"&key=#%41', 'latin1')
-
-/** Submits the form of the keys with the keyboard. */
-async function search(browser: Browser, words: string): Promise<void> {
-  await browser.read(`document.getElementById('search').select()`)
-  await browser.type(words)
-  await browser.press('Enter')
-}
 
 /** Returns the visible texts of the picture, and those that reach beyond their block. */
 const LABELS = `(() => {
@@ -102,7 +95,7 @@ t.test('shows space, clients and keys', { skip: missingBrowser }, async (t) => {
 
   await t.test('a search says how far it came, and goes on from there', async (t) => {
     await go(browser, '#keys?prefix=/registry/')
-    await search(browser, 'POD-399  shop')
+    await submit(browser, 'search', 'POD-399  shop')
     await browser.waitForText(
       /0 found in the names of 20,000 keys\. Keys from \/registry\/events\/\S+ on are not searched yet/,
     )
@@ -168,16 +161,16 @@ t.test('shows space, clients and keys', { skip: missingBrowser }, async (t) => {
     await browser.waitForText(/Largest prefixes[^]*<img/)
     await go(browser, `#keys?prefix=/odd/&search=${MARKUP}`)
     await browser.waitForText(/2 found/)
-    await search(browser, '%ff%00')
-    await browser.waitForText(/1 found[^]*%FF%00/)
+    await submit(browser, 'search', '⟨ff⟩⟨00⟩')
+    await browser.waitForText(/1 found[^]*⟨FF⟩⟨00⟩/)
     await go(browser, '#keys?prefix=/odd/')
     const text = await browser.waitForText(/javascript:hurt/)
-    for (const name of [MARKUP, '%E2%80%AEgpj.exe%0A', '%FF%00"&key=#%2541', 'longlong…'])
+    for (const name of [MARKUP, '⟨E2⟩⟨80⟩⟨AE⟩gpj.exe⟨0A⟩', '⟨FF⟩⟨00⟩"&key=#%41', 'longlong…'])
       t.ok(text.includes(name), name)
     t.notMatch(text, 'gone')
     await click(browser, '#key-list', 'Show deleted keys')
     await browser.waitForText(/gone\s+deleted/)
-    await click(browser, '#key-rows', '%FF')
+    await click(browser, '#key-rows', '⟨FF⟩')
     await browser.waitForText(/version 2, .*, lease [\da-f]+ \(\d+ min left\)[^]*- first\s+\+ <\/pre><img .*>\\x1B/)
     await browser.read(`document.querySelectorAll('#revisions a')[1].click()`)
     await browser.waitForText(/version 1, value of 5 bytes\.\s+Value\s+first/)
@@ -280,5 +273,6 @@ t.test('every view names a reached limit, and outlasts a broken response', { ski
     window.fetch = async () => new Response(new ReadableStream({ pull: (body) => body.error(new TypeError('reset')) }))`)
   await browser.waitForText(/does not respond/)
   await browser.read('window.fetch = whole')
+  await go(browser, '#cluster')
   await browser.waitForText(/Live, /)
 })

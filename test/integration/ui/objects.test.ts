@@ -174,7 +174,9 @@ t.test('shows the revisions of a key', { skip: missingBrowser }, async (t) => {
     for (const word of ['old', 'new'])
       await put('large', `${'x'.repeat(500_000)}${word}\n${`${word}\n`.repeat(100_000)}`)
     await go(browser, '#keys?key=large')
-    await browser.waitForText(/… \(cut\)[^]*198,003 more lines[^]*Only the start is shown/)
+    await browser.waitForText(
+      /x… 499,840 characters …x+old\s[^]*99,001 more lines[^]*xnew\s[^]*Only the start is shown/,
+    )
     await browser.show(PHONE)
     t.ok(await fitsWidth(browser))
 

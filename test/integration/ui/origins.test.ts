@@ -6,8 +6,8 @@ import { containing, matches } from '#support/match.js'
 import { Browser, missingBrowser } from '../../support/browser.js'
 import { type ClusterMember, SLOW_ELECTIONS } from '../../support/cluster.js'
 import { freePort } from '../../support/ports.js'
-import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
+import { waitForDetails } from './support.js'
 
 const NAME = 'other.test'
 const ALL = JSON.stringify({ key: 'AA==', range_end: 'AA==' })
@@ -30,11 +30,9 @@ t.test('serves its own page, and no foreign one', { skip: missingBrowser }, asyn
   const opensSocket = (url: string): Promise<unknown> =>
     browser.read(`new Promise((resolve) => Object.assign(new WebSocket('${url.replace('http', 'ws')}/v3/watch'), {
       onopen: () => resolve(true), onerror: () => resolve(false) }))`)
-  /** Opens the status page, and waits for the size of each store, which only that member can tell. */
   const showsAllMembers = async (origin: string): Promise<void> => {
     await browser.open(`${origin}/ui`)
-    const sizes = `[...document.querySelectorAll('#members td.wide.number')].filter((td) => /\\d/.test(td.textContent))`
-    await waitFor(`all members at ${origin}`, async () => (await browser.read(`${sizes}.length`)) === 2)
+    await waitForDetails(browser, 2)
   }
   const foreign = await serve(t, (_request, response) => {
     response.writeHead(200, { 'Content-Type': 'text/html', Connection: 'close' }).end('<body>foreign')

@@ -22,6 +22,28 @@ export async function click(browser: Browser, scope: string, text: string): Prom
   await waitFor(text, async () => (await settled(browser, script)) === true, { intervalMs: 50 })
 }
 
+/** Types into a field in place of its text, and presses Enter. */
+export async function submit(browser: Browser, id: string, text: string): Promise<void> {
+  await browser.read(`document.getElementById('${id}').select()`)
+  await browser.type(text)
+  await browser.press('Enter')
+}
+
+/** Signs in with the keyboard, as a user whose password is their name. */
+export async function signIn(browser: Browser, user: string): Promise<void> {
+  await browser.waitForText(/Sign in to see/)
+  await browser.read(`user.value = '${user}'`)
+  await submit(browser, 'password', user)
+  await browser.waitForText(/Sign out/)
+}
+
+/** Waits for the size of each store, which only that member can tell. */
+export async function waitForDetails(browser: Browser, members: number): Promise<void> {
+  const sizes = async (): Promise<string[]> =>
+    (await textsOf(browser, '#members td.wide.number')).filter((text) => /\d/.test(text))
+  await waitFor(`the details of ${members} members`, async () => (await sizes()).length === members)
+}
+
 /** Sets the URL's fragment. Afterwards the page shows nothing that is only of the previous address. */
 export const go = (browser: Browser, fragment: string): Promise<unknown> =>
   settled(browser, `location.hash = ${JSON.stringify(fragment)}`)

@@ -27,6 +27,16 @@ function adviceOf(...seen: Seen[]): string[] {
   return problemsOf(model).map(({ isCritical, advice }) => `${isCritical ? 'critical' : 'warning'}: ${advice}`)
 }
 
+t.test('promises no spare voter while learners cannot be told from voters', async (t) => {
+  const members = [...'abcde'].map((id) => ({ id, name: id, isLearner: undefined, isLinked: id !== 'e' }))
+  const metrics = { total: () => 1, samples: () => [] }
+  const problems = problemsOf({ members, mark: 0, eventHistories: [], metrics } as unknown as PageModel)
+  t.same(
+    problems.map(({ advice }) => advice),
+    ['Start it again, or replace it.'],
+  )
+})
+
 t.test('counts on one of two voters only if it reports that it would go on', async (t) => {
   const [safe, alone, unsafe] = [{ state: 'protected' }, { state: 'alone' }, { state: 'unprotected' }]
   const [down, stalled] = [{ fault: 'down' }, { ...unsafe, fault: 'stalled' }] as const
