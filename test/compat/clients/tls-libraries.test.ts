@@ -1,10 +1,14 @@
 // Client libraries on every kind of connection: npm etcd3, @grpc/grpc-js, and Python's etcd3 on gRPC's C core.
 import { Etcd3 } from 'etcd3'
 import { spawnSync } from 'node:child_process'
+import { createRequire } from 'node:module'
 import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import t from 'tap'
 import { matches } from '#support/match.js'
 import { missingOpenssl } from '#support/net/tls/certificates.js'
+import { example } from '../../docs/examples.js'
+import { Pki } from '../../integration/cli/pki.js'
 import { GrpcClient, type GrpcClientOptions } from '../../support/grpc-client.js'
 import type { RangeResponse, WatchResponse } from '../../support/messages.js'
 import { repositoryRoot } from '../../support/repository.js'
@@ -97,6 +101,40 @@ for (const mode of MODES) {
     })
   })
 }
+
+t.test(
+  "npm's etcd3 logs in with a certificate and a password, as the manual shows",
+  { skip: missingOpenssl },
+  async (t) => {
+    const site = new Site(t)
+    const pki = new Pki(site.workbench)
+    await pki.must('create m1=127.0.0.1 --client root,nobody --nameless-client web')
+    const flags = [
+      ...[`--cert-file=${pki.at('m1/server.crt')}`, `--key-file=${pki.at('m1/server.key')}`],
+      ...[`--trusted-ca-file=${pki.at('m1/ca.crt')}`, '--bcrypt-cost=4'],
+    ]
+    const { url, endpoint } = await site.start('mutual', { flags })
+    const [ca, cert, key] = ['ca.crt', 'root.crt', 'root.key'].map((name) => Buffer.from(pki.read(name))) as [
+      Buffer,
+      Buffer,
+      Buffer,
+    ]
+    const admin = site.workbench.own(new GrpcClient(endpoint, { tls: { ca, cert, key } }))
+    await admin.call('Auth/UserAdd', { name: 'root', password: 'PASSWORD' })
+    await admin.call('Auth/UserGrantRole', { user: 'root', role: 'root' })
+    await admin.call('Auth/AuthEnable', {})
+    for (const name of ['web', 'nobody']) {
+      const program = example('docs/operating/security.md', 'import { readFileSync')
+        .replace("'etcd3'", JSON.stringify(pathToFileURL(createRequire(import.meta.url).resolve('etcd3')).href))
+        .replace('https://10.0.0.1:2379', url)
+        .replaceAll('pki/web', `pki/${name}`)
+        .replaceAll('pki/', `${pki.path}/`)
+      const use = `await client.put('a').value('${name}'); console.log(await client.get('a').string()); client.close()`
+      const result = await site.runPath(process.execPath, ['--input-type=module', '--eval', program + use])
+      matches(t, result, { code: 0, stdout: `${name}\n` })
+    }
+  },
+)
 
 t.test('refuses clients without a valid certificate', { skip: missingOpenssl }, async (t) => {
   const site = new Site(t)

@@ -12,6 +12,10 @@ export interface PrometheusOptions {
   readonly jobs: Readonly<Record<string, readonly string[]>>
   /** Paths of rule files; JSON is valid YAML for Prometheus. */
   readonly ruleFiles: readonly string[]
+  /** Further settings of each job. */
+  readonly jobSettings?: object
+  /** Directory of `prometheus.yml`, which relative paths start from. Default: a new one. */
+  readonly directory?: string
 }
 
 /** One series of a response. */
@@ -41,13 +45,17 @@ export class Prometheus {
   }
 
   /** Resolves once it responds to queries; it ends with the workbench. */
-  static async start(workbench: Workbench, { jobs, ruleFiles }: PrometheusOptions): Promise<Prometheus> {
-    const directory = workbench.directory()
+  static async start(workbench: Workbench, options: PrometheusOptions): Promise<Prometheus> {
+    const { jobs, ruleFiles, jobSettings, directory = workbench.directory() } = options
     const address = `127.0.0.1:${await freePort()}`
     const config = {
       global: { scrape_interval: '1s', scrape_timeout: '1s', evaluation_interval: '1s' },
       rule_files: ruleFiles,
-      scrape_configs: Object.entries(jobs).map(([job, targets]) => ({ job_name: job, static_configs: [{ targets }] })),
+      scrape_configs: Object.entries(jobs).map(([job, targets]) => ({
+        job_name: job,
+        static_configs: [{ targets }],
+        ...jobSettings,
+      })),
     }
     const configPath = join(directory, 'prometheus.yml')
     writeFileSync(configPath, JSON.stringify(config))
