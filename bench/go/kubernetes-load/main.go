@@ -93,7 +93,7 @@ func (r *resource) key(i int) string {
 func (r *resource) value(i int) string {
 	value := binary.BigEndian.AppendUint64(nil, uint64(time.Since(started)))
 	size := r.sizeMin + i%r.sizeRange
-	return string(append(value, noise[rand.IntN(len(noise)-size):][:size]...))
+	return seal(r.key(i), append(value, noise[rand.IntN(len(noise)-size):][:size]...))
 }
 
 type sample struct {
@@ -382,6 +382,7 @@ func (r *resource) update(client *clientv3.Client, i int) {
 // watch resumes after its last event when a member without a leader ends it.
 func (r *resource) watch(client *clientv3.Client, revision int64, delays *samples) {
 	options := []clientv3.OpOption{clientv3.WithPrefix(), clientv3.WithPrevKV(), clientv3.WithProgressNotify()}
+	seen := map[string]uint32{}
 	for {
 		ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(context.Background()))
 		for response := range client.Watch(ctx, r.prefix, append(options, clientv3.WithRev(revision))...) {
@@ -389,6 +390,7 @@ func (r *resource) watch(client *clientv3.Client, revision int64, delays *sample
 				break
 			}
 			for _, event := range response.Events {
+				checkEvent(event.Kv, event.PrevKv, revision, seen)
 				delays.add(time.Since(started) - time.Duration(binary.BigEndian.Uint64(event.Kv.Value)))
 				revision = event.Kv.ModRevision + 1
 			}
@@ -415,11 +417,12 @@ func awaitEvents(events *samples, count int) {
 // list reads all pods in pages, and gives up if a compaction overtakes it.
 func list(client *clientv3.Client, latencies *samples) {
 	end := clientv3.WithRange(clientv3.GetPrefixRangeEnd(pods.prefix))
+	count := 0
 	for key, revision, more := pods.prefix, int64(0), true; more; {
 		sent := time.Now()
 		page, err := client.Get(context.Background(), key, end, clientv3.WithLimit(pageKeys), clientv3.WithRev(revision))
 		if errors.Is(err, rpctypes.ErrCompacted) {
-			break
+			return
 		}
 		if failed(err) {
 			continue
@@ -428,8 +431,11 @@ func list(client *clientv3.Client, latencies *samples) {
 		if revision == 0 {
 			revision = page.Header.Revision
 		}
+		checkPage(page.Kvs, key, revision)
+		count += len(page.Kvs)
 		key, more = string(page.Kvs[len(page.Kvs)-1].Key)+"\x00", page.More
 	}
+	checkPodCount(count)
 }
 
 // listAtOnce returns the number of lists without a limit that all listers have completed by `end`.
@@ -441,7 +447,9 @@ func listAtOnce(end time.Time) int64 {
 	for lister := range *listers {
 		group.Go(func() {
 			for client := connect(lister); ctx.Err() == nil; {
-				if _, err := client.Get(ctx, pods.prefix, clientv3.WithPrefix()); err == nil {
+				if all, err := client.Get(ctx, pods.prefix, clientv3.WithPrefix()); err == nil {
+					checkPage(all.Kvs, pods.prefix, all.Header.Revision)
+					checkPodCount(len(all.Kvs))
 					lists.Add(1)
 				} else {
 					time.Sleep(retryAfter)
@@ -456,6 +464,7 @@ func listAtOnce(end time.Time) int64 {
 // compact removes the history before the revision of its previous round.
 func compact(client *clientv3.Client, revision int64) {
 	for ; ; time.Sleep(compactEvery) {
+		compacted.Store(revision)
 		if _, err := client.Compact(context.Background(), revision); !errors.Is(err, rpctypes.ErrCompacted) {
 			failed(err)
 		}
