@@ -59,19 +59,20 @@ const pairText = ({ key, mod_revision, value }: Pair): string =>
 const eventText = ({ kv, prev_kv }: SeenEvent): string =>
   `${pairText(kv)} after ${prev_kv ? pairText(prev_kv) : NO_VALUE}`
 
-/** The acknowledged changes, in the order of their responses. A deletion has no value. */
-const changes: { readonly key: string; readonly value: Buffer | undefined; readonly mod_revision: string }[] = []
+/** The acknowledged changes, in the order of their responses. */
+const changes: { readonly key: string; readonly isPut: boolean; readonly revision: number; readonly text: string }[] =
+  []
 const lists: { readonly revision: number; readonly pairs: string[] }[] = []
 
 /** Returns the events and the live pairs up to `revision`. */
 function replay(revision: number, hasPrevious = true): { events: string[]; pairs: string[] } {
   const live = new Map<string, string>()
   const events: string[] = []
-  for (const change of changes.toSorted((a, b) => Number(a.mod_revision) - Number(b.mod_revision))) {
-    if (Number(change.mod_revision) > revision) break
-    const text = pairText({ ...change, key: Buffer.from(change.key) })
+  for (const change of changes.toSorted((a, b) => a.revision - b.revision)) {
+    if (change.revision > revision) break
+    const { text } = change
     events.push(`${text} after ${(hasPrevious ? live.get(change.key) : undefined) ?? NO_VALUE}`)
-    if (change.value === undefined) live.delete(change.key)
+    if (!change.isPut) live.delete(change.key)
     else live.set(change.key, text)
   }
   return { events, pairs: [...live.keys()].sort().map((key) => live.get(key)!) }
@@ -84,7 +85,10 @@ async function write(client: GrpcClient, writes: readonly { key: string; value: 
       : { request_put: { key: Buffer.from(key), value } },
   )
   const { header } = await client.call<PutResponse>('KV/Txn', { success })
-  changes.push(...writes.map((each) => ({ ...each, mod_revision: header.revision })))
+  for (const { key, value } of writes) {
+    const text = pairText({ key: Buffer.from(key), value, mod_revision: header.revision })
+    changes.push({ key, isPut: value !== undefined, revision: Number(header.revision), text })
+  }
 }
 
 async function runWriter(client: GrpcClient, writer: number, onWritten: () => void): Promise<void> {
