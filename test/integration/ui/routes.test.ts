@@ -17,7 +17,7 @@ import { click, go, signIn, waitForDetails } from './support.js'
 
 const NAME = 'admin.test'
 const FLAGS = [...SLOW_ELECTIONS, '--enable-ui', ...AUTH_FLAGS]
-const skip = missingBrowser || missingOpenssl || missing('certutil', 'pk12util')
+const skip = missingBrowser || missingOpenssl || missing('certutil')
 
 t.test('the page works by other routes than plain HTTP', { skip }, async (t) => {
   const workbench = new Workbench(t)
