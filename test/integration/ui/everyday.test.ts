@@ -155,7 +155,7 @@ t.test('the page does what its user means', { skip: missingBrowser }, async (t) 
   await t.test('a hot key is named, in one row for all members', async (t) => {
     const other = await new Operator(workbench, second.endpoint).connect()
     const key = `shop/stock/${MARKUP}`
-    await client.put(key, 'sold out')
+    await client.put(key, '')
     await go(browser, '#cluster')
     await waitFor('the hot key', async () => {
       for (let i = 0; i < 5; i++) await Promise.all([client.get(key), other.get(key)])
@@ -168,6 +168,8 @@ t.test('the page does what its user means', { skip: missingBrowser }, async (t) 
   })
 
   await t.test('signing out removes the data at once, while a member hangs', async (t) => {
+    await client.put('shop/apples', 'sold out')
+    await go(browser, '#keys?prefix=shop/&key=shop/apples')
     await enableUsers(client, {})
     await signIn(browser, 'root')
     await browser.waitForText(/sold out/)
