@@ -1,4 +1,4 @@
-// Finds a member's directory that lies among the program's own files, which a deployment replaces and PM2 watches.
+// Finds a member's directory that lies among the program's own files, which a deployment replaces.
 
 import { existsSync, realpathSync, statSync } from 'node:fs'
 import { dirname, isAbsolute, join, relative, sep } from 'node:path'
@@ -26,15 +26,6 @@ export function projectAround(path: string): string | undefined {
   if (cwd === undefined || !existsSync(join(cwd, 'package.json'))) return undefined
   const [project, real] = [realpathSync(cwd), realpathSync(closestExisting(path))]
   return pathBelow(project, real) !== undefined && !isMountBetween(project, real) ? project : undefined
-}
-
-/** Returns `path` as PM2's `ignore_watch` needs it, if each write there makes PM2 restart this program. */
-export function watchedByPm2(path: string): string | undefined {
-  const { watch, ignore_watch: ignored, pm_cwd: watched } = process.env
-  if (watch !== 'true' || watched === undefined || ignored) return undefined
-  const below = pathBelow(watched, path)
-  // PM2 skips these by default.
-  return below === undefined || /(?:^|[/\\])\.|node_modules/.test(below) ? undefined : below
 }
 
 function pathBelow(directory: string, path: string): string | undefined {

@@ -29,7 +29,7 @@ import { type Log, type Wait, logTo } from './log.js'
 import type { MemberProcess } from './member-process.js'
 import { NON_FLAG_OPTIONS, buildMemberSetup } from './member-setup.js'
 import type { MemberSetup } from './messages.js'
-import { projectAround, watchedByPm2 } from './project-directory.js'
+import { projectAround } from './project-directory.js'
 import { type ProcessShare, shareProcess } from './shared-process.js'
 import { type Address, type Topology, clientUrlOf, localHostOf, topologyOf, whyNotAlone } from './topology.js'
 import { OTHER_SECRET, type ReadinessProblem, WaitReport, holderProblem, probeReadiness } from './waiting.js'
@@ -66,9 +66,6 @@ export async function startMember(options: MemberOptions): Promise<Member> {
   const child = share?.process
   if (topology.peers.length === 2 && !flags.quorateWitness)
     warn('two members both have to run; list three in peers to outlast the loss of one')
-  const watched = setup && watchedByPm2(setup.directory)
-  if (watched !== undefined)
-    warn(`PM2 restarts this program whenever the member writes; give it --ignore-watch '${watched} node_modules'`)
   /**
    * Returns the directory if the client has to use its certificates. A single member may have drawn its own secret, and
    * that of another worker may not accept the first secret of this call. Otherwise the client avoids the files, so that

@@ -74,21 +74,22 @@ t.test('a worker whose start is refused exits', { skip }, async (t) => {
   t.match(text(join(home, 'logs/app-error-0.log')), /OptionRefused: dataDir: data is inside/)
 })
 
-t.test('with --watch, a warning names the setting that ends the restarts', { skip }, async (t) => {
-  const workbench = new Workbench(t)
-  const { home, pm2 } = pm2In(workbench, smallProject(workbench), { DATA_DIR: 'data', NODE_ENV: 'development' })
-  const [out, errors] = ['out', 'error'].map((name) => () => text(join(home, `logs/app-${name}.log`)))
-  await pm2('start', 'app.js', '--watch')
-  const advice = () => /--ignore-watch '(.*)'/.exec(errors!())?.[1]
-  const ignored = await waitFor('the warning', advice, { intervalMs: 100, detail: errors! })
-  await pm2('delete', 'app')
-  for (const name of ['pm2.log', 'logs/app-out.log', 'logs/app-error.log']) writeFileSync(join(home, name), '')
-  await pm2('start', 'app.js', '--watch', '--ignore-watch', ignored)
-  await waitFor('the start', () => out!().includes('started'), { intervalMs: 100, detail: errors! })
-  t.notMatch(text(join(home, 'pm2.log')), /Change detected/)
-  t.notMatch(errors!(), /ignore-watch/)
-  await pm2('kill')
-})
+const [, ...IGNORE] = /`(--ignore-watch) '(.*?)'`/.exec(text(join(repositoryRoot, 'docs/node/service.md')))!
+
+for (const [where, variables, flags] of [
+  ['outside the project', {}, []],
+  ["inside it, and the guide's setting", { DATA_DIR: 'data', NODE_ENV: 'development' }, IGNORE],
+] as const)
+  t.test(`--watch restarts nothing with the data ${where}`, { skip }, async (t) => {
+    const workbench = new Workbench(t)
+    const { home, pm2 } = pm2In(workbench, smallProject(workbench), variables)
+    await pm2('start', 'app.js', '--watch', ...flags)
+    const log = (): string => text(join(home, 'pm2.log'))
+    const isOver = () => text(join(home, 'logs/app-out.log')).includes('started') || log().includes('Change detected')
+    await waitFor('the start', isOver, { intervalMs: 100, detail: log })
+    t.match(log(), /Start watching/)
+    t.notMatch(log(), /Change detected/)
+  })
 
 t.test('no run happens twice, and a reload misses none', { skip }, async (t) => {
   const workbench = new Workbench(t)
