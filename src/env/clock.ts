@@ -10,6 +10,11 @@ export interface Clock {
   monotonicMs(): number
   /** Time by which an embedding program has advanced `monotonicMs` on purpose. It must not be mistaken for a stall. */
   skippedMs?(): number
+  /**
+   * Reports whether, since the last call, the thread has waited for a core and for nothing else. False if the system
+   * does not tell. Each call is a system call.
+   */
+  wasOnlyPreempted?(): boolean
   /** Milliseconds since 1970-01-01 UTC; may jump. */
   wallMs(): number
   /** Runs `callback` once after `delayMs`, in 0..2^31-1. The timer does not keep the process alive. */

@@ -127,6 +127,11 @@ class Scheduler {
     return this.#leftMs
   }
 
+  /** Like `Clock.wasOnlyPreempted`. */
+  wasOnlyPreempted(): boolean {
+    return this.#clock.wasOnlyPreempted?.() === true
+  }
+
   /** Returns the time at which a loop that begins now must stop. It holds until the current callback returns. */
   deadline(): number {
     return (this.#nowMs = this.#clock.monotonicMs()) + this.#leftMs

@@ -19,6 +19,9 @@ const [LOCK_SH, LOCK_EX, LOCK_NB, F_OFD_SETLK] = [1, 2, 4, 37]
 const [F_RDLCK, F_WRLCK] = [0, 1]
 const [IPPROTO_TCP, TCP_KEEPINTVL, TCP_KEEPCNT] = [6, 5, 6]
 const PR_SET_NAME = 15
+const RUSAGE_THREAD = 1
+/** Position of `ru_nvcsw` among the 18 longs of `struct rusage`. `ru_nivcsw` follows it. */
+const SWITCHES_AT = 16
 const [M_TRIM_THRESHOLD, M_MMAP_THRESHOLD] = [-1, -3]
 const [F_SETFD, POLLIN, POLLOUT, SIG_IGN, WNOHANG] = [2, 1, 4, 1, 1]
 const [ECHO, TCSANOW, POSIX_SPAWN_SETSIGDEF] = [8, 0, 4]
@@ -178,6 +181,17 @@ export function waitStatus(pid: number): number | undefined {
   const status = Buffer.alloc(4)
   const found = checked(bind('int waitpid(int, void *, int)')!(pid, status, WNOHANG), 'waitpid')
   return found === 0 ? undefined : status.readInt32LE()
+}
+
+let usage: Buffer | undefined
+
+/** Counts how often the calling thread has slept, and how often it has lost its core. Undefined without the binding. */
+export function threadSwitches(): { readonly sleeps: number; readonly preemptions: number } | undefined {
+  usage ??= Buffer.alloc(STRUCT_BYTES)
+  if (bind('int getrusage(int, void *)')?.(RUSAGE_THREAD, usage) !== 0) return undefined
+  const longBytes = process.arch === 'arm' ? 4 : 8
+  const at = SWITCHES_AT * longBytes
+  return { sleeps: usage.readUInt32LE(at), preemptions: usage.readUInt32LE(at + longBytes) }
 }
 
 /** Ends the process without waiting for its threads. Does nothing if the C library cannot be called. */

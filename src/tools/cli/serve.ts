@@ -32,6 +32,7 @@ import {
   setUpProcess,
   steerCollector,
   systemClock,
+  wasOnlyPreempted,
   systemRandom,
   systemResolver,
   trimHeap,
@@ -47,6 +48,7 @@ import { waitForLeaveCommand } from './leave-hook.js'
 
 /** Used if the system does not report how many files a process may open. */
 const OPEN_FILES_DEFAULT = 20_000
+const clock = { ...systemClock, wasOnlyPreempted }
 
 export { claimDirectory } from './claim-directory.js'
 
@@ -90,7 +92,7 @@ async function run({ config, lines }: RunOutcome, onStop: OnStop, restartCode: n
       const metrics = new MetricsRegistry()
       processMetrics?.close()
       processMetrics = addProcessMetrics(metrics, { memoryUsage, openFileCount, openFileLimit }, loopDelay())
-      addThreadMetrics(metrics, schedulerOf(systemClock))
+      addThreadMetrics(metrics, schedulerOf(clock))
       metrics.counterFrom(
         'quorate_log_lines_dropped_total',
         'Log lines that an output did not take.',
@@ -114,7 +116,7 @@ function hostOf(
 ): Omit<ServerEnvironment, 'logger' | 'metrics' | 'onFatal' | 'onRemoved' | 'onReopen'> {
   const files = nodeFileSystem()
   return {
-    clock: systemClock,
+    clock,
     random: systemRandom,
     // No busy polling with a CPU limit below one core: it would use up the quota that serving the response needs.
     busyPoll: cpuLimit() < 1 ? undefined : new LoopBusyPoll(),
@@ -126,7 +128,7 @@ function hostOf(
     machine: { nodeVersion: process.version, os: goOs(), arch: goArch(), processors: processorCounts() },
     memory: new MemoryBudget(config, processMemory(1, collector)),
     archives: async () => (await import('./backup/newest.js')).archivesForBootstrap,
-    loadProfiler: () => loadProfiler(systemClock, sourceFinder()),
+    loadProfiler: () => loadProfiler(clock, sourceFinder()),
     openFilesMax: openFileLimit() ?? OPEN_FILES_DEFAULT,
     // A member that has run `quorate leave` also gets here, if no other member confirms in time why it was removed.
     beforeRejoin: waitForLeaveCommand,

@@ -75,3 +75,62 @@ t.test('one read that stalls makes reads asynchronous, and each further one for 
     await clock.advance(1)
   }
 })
+
+/** A thread that sleeps between its turns, on a system that counts its switches. */
+class CountedThread extends HandClock {
+  readonly reads = new ReadBackOff(schedulerOf(this))
+  calls = 0
+  #waits = new Set<string>()
+
+  wasOnlyPreempted(): boolean {
+    const waits = this.#waits
+    this.#waits = new Set()
+    this.calls++
+    return waits.size === 1 && waits.has('core')
+  }
+
+  /** Tries `count` reads that each take `ms`, in one turn. Returns the number of those that blocked. */
+  async turnOf(count: number, ms: number, ...waits: ('core' | 'disk')[]): Promise<number> {
+    this.#waits.add('events')
+    await this.advance(1)
+    let blocked = 0
+    for (; blocked < count && this.reads.begin(); blocked++) {
+      for (const wait of waits) this.#waits.add(wait)
+      this.skip(ms)
+      this.reads.end(4096)
+    }
+    return blocked
+  }
+}
+
+t.test('reads that wait for a core stay blocking, however often and long', async (t) => {
+  const thread = new CountedThread()
+  await thread.turnOf(1, 2, 'core')
+  await thread.advance(16)
+  let blocked = 0
+  for (let turn = 0; turn < 200; turn++) blocked += await thread.turnOf(2, turn % 2 === 0 ? 3 : 100, 'core')
+  t.equal(blocked, 400)
+})
+
+t.test('on a crowded machine, the first read that stalls on the disk makes reads asynchronous', async (t) => {
+  for (const waits of [['disk'], ['disk', 'core'], []] as const) {
+    const thread = new CountedThread()
+    for (let turn = 0; turn < 50; turn++) await thread.turnOf(1, 3, 'core')
+    t.equal(await thread.turnOf(5, 50, ...waits), 1)
+    t.equal(await thread.turnOf(1, 0.02), 0, waits.join())
+  }
+})
+
+t.test('switches are counted only after a slow read, and once for reads in a row', async (t) => {
+  const thread = new CountedThread()
+  const callsOfLists = async (): Promise<number> => {
+    thread.calls = 0
+    for (let turn = 0; turn < 10; turn++) await thread.turnOf(100, 0.01)
+    return thread.calls
+  }
+  t.equal(await callsOfLists(), 0)
+  await thread.turnOf(1, 2, 'core')
+  t.equal(await callsOfLists(), 10)
+  await thread.advance(5000)
+  t.equal(await callsOfLists(), 0)
+})

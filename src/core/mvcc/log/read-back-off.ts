@@ -1,8 +1,12 @@
 // Decides whether a row may be read with a blocking call. From the page cache such a call takes microseconds, far less
 // than a trip through the thread pool; from a disk it stops the event loop.
 //
-// On a busy machine up to 3 % of the reads from the page cache are slow, because they wait for a processor. So fast
-// reads earn credit, slow ones spend it, and only an overdraft makes reads asynchronous.
+// On a busy machine some reads from the page cache are slow too, because they wait for a core. The thread pool would
+// wait just as long, so a read that was only preempted does not count. To tell, the thread's switches must have been
+// counted just before the read. That is a system call, which is made only for a while after a slow read.
+//
+// Every other slow read is blamed on the disk, although not every system counts switches. So fast reads earn credit,
+// slow ones spend it, and only an overdraft makes reads asynchronous.
 
 import { type Scheduler, TURN_MS } from '../../../env/index.js'
 
@@ -22,12 +26,18 @@ const STALL_MS = 2 * TURN_MS
 const FACTOR_MIN = 8
 const FACTOR_MAX = 256
 const BACK_OFF_MS_MAX = 60_000
+/** Time after a slow read, or after its back-off, for which the thread's switches are counted before each read. */
+const COUNTING_MS = 5000
+/** A read that follows another within this time needs no new count, so a list pays for one. */
+const ADJACENT_MS = 0.05
 
 export class ReadBackOff {
   readonly #scheduler: Scheduler
   #startedMs = 0
   #deadlineMs = 0
   #asyncUntilMs = 0
+  #countingUntilMs = 0
+  #endedMs = 0
   #credit = 0
   #factor = FACTOR_MIN
   /** Time of the reads that began after the end of their slice. */
@@ -51,23 +61,33 @@ export class ReadBackOff {
     else if (this.isOverrun) return false
     this.#deadlineMs = scheduler.deadline()
     this.#startedMs = scheduler.nowMs
-    return this.#startedMs >= this.#asyncUntilMs
+    if (this.#startedMs < this.#asyncUntilMs) return false
+    if (this.#startedMs < this.#countingUntilMs && this.#startedMs > this.#endedMs + ADJACENT_MS)
+      scheduler.wasOnlyPreempted()
+    return true
   }
 
   end(sizeBytes: number): void {
     this.#scheduler.hasTime(this.#deadlineMs)
     const { nowMs } = this.#scheduler
     const tookMs = nowMs - this.#startedMs
+    this.#endedMs = nowMs
     if (tookMs === 0) return
+    const isSlow = tookMs > SLOW_READ_MS + sizeBytes / BYTES_PER_MS
+    if (!isSlow || !this.#scheduler.wasOnlyPreempted()) this.#charge(tookMs, isSlow)
+    if (isSlow) this.#countingUntilMs = Math.max(nowMs, this.#asyncUntilMs) + COUNTING_MS
+  }
+
+  #charge(tookMs: number, isSlow: boolean): void {
     if (!this.#isInSlice) this.#overrunMs += tookMs
-    if (tookMs <= SLOW_READ_MS + sizeBytes / BYTES_PER_MS) {
+    if (!isSlow) {
       if (this.#credit < CREDIT_MAX) this.#credit++
       else this.#factor = FACTOR_MIN
       return
     }
     this.#credit -= SLOW_READ_COST
     if (this.#credit >= 0 && tookMs <= STALL_MS) return
-    this.#asyncUntilMs = nowMs + Math.min(tookMs * this.#factor, BACK_OFF_MS_MAX)
+    this.#asyncUntilMs = this.#endedMs + Math.min(tookMs * this.#factor, BACK_OFF_MS_MAX)
     this.#factor = Math.min(2 * this.#factor, FACTOR_MAX)
     this.#credit = 0
   }
