@@ -69,6 +69,13 @@ export interface BackendView extends RowSource {
 /** Allocates an uninitialized buffer. */
 export type BufferAllocator = (sizeBytes: number) => Uint8Array
 
+/** Some bytes of a row's value, with the reader's own check of them. */
+export interface RowPart {
+  readonly start: number
+  readonly end: number
+  readonly isIntact: (bytes: Uint8Array) => boolean
+}
+
 export interface Backend extends RowSource, FileOwner {
   /**
    * Like `RowSource.scan`. It may allocate rows with `allocate`, and does not write to them after the scan has ended.
@@ -95,6 +102,12 @@ export interface Backend extends RowSource, FileOwner {
    * @throws StoreFileCorrupt
    */
   fetch?(key: Uint8Array, mayShare?: boolean): Promise<Uint8Array | undefined>
+  /**
+   * Like `fetch`, for a part of the row. If that is not intact, it reads and verifies the whole row, and returns the
+   * part from there. Absent where a row can only be read whole.
+   * @throws StoreFileCorrupt
+   */
+  fetchPart?(key: Uint8Array, part: RowPart): Promise<Uint8Array | undefined>
   /**
    * Returns the address for `readAt` of a row's value in the bucket `key`, as of the last completed write: byte i of
    * the value is at this number plus i. Undefined if the row has no address. Present together with `readAt`.

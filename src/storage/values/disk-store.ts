@@ -13,6 +13,7 @@ import {
   type FileSystem,
   type Logger,
   type NeededFile,
+  type RowPart,
   StoreFileCorrupt,
   type BufferAllocator,
   neededFilesOf,
@@ -157,6 +158,12 @@ export class DiskStore implements Backend {
     this.#mustBeOpen()
     const locator = this.#log.locators.get(keyOf(key))
     return locator && this.#fetches.fetch(locator.file, locator.record, mayShare)
+  }
+
+  async fetchPart(key: Uint8Array, part: RowPart): Promise<Uint8Array | undefined> {
+    this.#mustBeOpen()
+    const locator = this.#log.locators.get(keyOf(key))
+    return locator && this.#fetches.fetch(locator.file, locator.record, false, { part, keyBytes: key.length })
   }
 
   addressOf(key: Uint8Array): number | undefined {

@@ -6,7 +6,7 @@
 // otherwise.
 
 import { copyBytes } from '../../base/index.js'
-import type { Clock } from '../../env/index.js'
+import type { Clock, RowPart } from '../../env/index.js'
 import type { ValueFile } from './value-file.js'
 
 const WINDOW_MIN = 2
@@ -15,10 +15,17 @@ const WINDOW_MIN = 2
  */
 const WINDOW_MAX = 32
 
+/** The only part of a record that its reader needs, and the size of the record's key. */
+interface Only {
+  readonly part: RowPart
+  readonly keyBytes: number
+}
+
 interface Fetch {
   readonly file: ValueFile
   readonly record: number
   readonly mayShare: boolean
+  readonly only: Only | undefined
   readonly resolve: (value: Uint8Array) => void
   readonly reject: (error: unknown) => void
 }
@@ -41,15 +48,15 @@ export class FetchQueue {
   }
 
   /**
-   * Returns the value of a record; owned. With `mayShare` it is not copied out of the bytes of its read. The file is
-   * not removed meanwhile.
+   * Returns the value of a record, or `only` a part; owned. With `mayShare` it is not copied out of the bytes of its
+   * read. The file is not removed meanwhile.
    * @throws StoreFileCorrupt
    */
-  fetch(file: ValueFile, record: number, mayShare = false): Promise<Uint8Array> {
+  fetch(file: ValueFile, record: number, mayShare = false, only?: Only): Promise<Uint8Array> {
     file.readers++
     // Dispatch after the current callback, so that the caller's further records can join the same read.
     if (this.#waiting.length === 0) this.#clock.afterCallback(this.#dispatch)
-    return new Promise((resolve, reject) => this.#waiting.push({ file, record, mayShare, resolve, reject }))
+    return new Promise((resolve, reject) => this.#waiting.push({ file, record, mayShare, only, resolve, reject }))
   }
 
   /** Resolves when no read is left. */
@@ -101,11 +108,18 @@ export class FetchQueue {
 
 async function read(file: ValueFile, records: readonly number[], fetches: readonly Fetch[]): Promise<void> {
   try {
+    // Neighbours are read whole even for their parts, since a slow disk takes longer for each call than for its bytes.
+    const [{ record, only, resolve }] = fetches as [Fetch]
+    if (only !== undefined && fetches.length === 1) {
+      const bytes = await file.readPart(record, only.keyBytes, only.part.start, only.part.end)
+      if (only.part.isIntact(bytes)) return resolve(bytes)
+    }
     const rows = await file.read(records)
     for (const [i, { value }] of rows.entries()) {
-      const { mayShare, resolve } = fetches[i]!
+      const { mayShare, only, resolve } = fetches[i]!
       // Copy the value out of a shared buffer, or retaining it would keep the whole buffer in memory.
-      resolve(mayShare || rows.length === 1 ? value : copyBytes(value))
+      if (only !== undefined) resolve(copyBytes(value.subarray(only.part.start, only.part.end)))
+      else resolve(mayShare || rows.length === 1 ? value : copyBytes(value))
     }
   } catch (error) {
     for (const { reject } of fetches) reject(error)

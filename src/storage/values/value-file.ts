@@ -241,6 +241,14 @@ export class ValueFile {
     return records.map((record) => this.#recordIn(bytes, start, offsets[record]!, offsets[record + 1]!))
   }
 
+  /**
+   * Reads the bytes `[start, end)` of a record's value, and verifies no checksum.
+   * @throws StoreFileCorrupt
+   */
+  readPart(record: number, keyBytes: number, start: number, end: number): Promise<Uint8Array> {
+    return this.#readBytes(this.#offsets[record]! + HEAD_BYTES + keyBytes + start, end - start)
+  }
+
   /** Returns the first record of the longest tail of the file whose live records take at most `bytesMax`. */
   tailWithin(bytesMax: number): number {
     let from = this.count

@@ -3,7 +3,7 @@
 // 1. The row in memory.
 // 2. A blocking read of only the value, located by the chunk's value table (value-tables.ts).
 // 3. A blocking read of the whole row.
-// 4. A *fetch*: an asynchronous read of the whole row, in the thread pool.
+// 4. A *fetch*: an asynchronous read of only the value or of the whole row, in the thread pool.
 
 import { poison } from '../../../base/index.js'
 import { type Backend, type BufferAllocator, fetchRow } from '../../../env/index.js'
@@ -182,6 +182,21 @@ export class ChunkRows {
     } finally {
       if (this.#fetches.get(chunk) === fetching) this.#fetches.delete(chunk)
     }
+  }
+
+  /**
+   * Like `fetch` for one KeyValue, which is owned. Returns undefined if the caller must fetch the whole row: that should
+   * enter the cache (`cached`), is on its way already, or the value cannot be read alone.
+   */
+  fetchValue(chunk: Chunk, main: number, sub: number, cached: boolean): Promise<Uint8Array> | undefined {
+    if (this.#admits(chunk, cached, true) || this.#fetches.has(chunk)) return undefined
+    const entry = this.#tables.find(chunk, main, sub)
+    if (entry < 0) return undefined
+    const part = this.#tables.partOf(chunk, entry)
+    return this.#backend.fetchPart?.(revisionKey(chunk.main, chunk.sub), part).then((kv) => {
+      if (kv === undefined || !part.isIntact(kv)) throw missingChunkError(chunk)
+      return kv
+    })
   }
 
   async #fetchRow(chunk: Chunk, mayShare: boolean): Promise<ChunkView> {

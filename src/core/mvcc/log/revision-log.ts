@@ -344,7 +344,7 @@ export class RevisionLog {
   }
 
   /**
-   * Like `tryRead` for the revisions `(mains[i], subs[i])`. Fetches their cold rows in parallel, so callers limit
+   * Like `tryRead` for the revisions `(mains[i], subs[i])`. Fetches the cold ones in parallel, so callers limit
    * their number. `cached`: keep those rows.
    */
   *readSteps(mains: readonly number[], subs: readonly number[], cached = true): Steps<Uint8Array[]> {
@@ -352,15 +352,20 @@ export class RevisionLog {
       const kv = cached ? this.tryRead(main, subs[i]!) : this.tryBorrow(main, subs[i]!)
       return cached || kv === undefined ? kv : copyBytes(kv)
     })
-    const fetches = new Map<Chunk, Promise<ChunkView>>()
-    const reads: Promise<void>[] = []
+    const cold = new Map<Chunk, number[]>()
     for (const [i, kv] of kvs.entries()) {
       if (kv !== undefined) continue
       const chunk = this.chunkOf(mains[i]!, subs[i]!)
-      if (!fetches.has(chunk)) fetches.set(chunk, this.rows.fetch(chunk, cached))
-      const keep = (view: ChunkView): void => void (kvs[i] = this.#place(view, mains[i]!, subs[i]!, this.#value).keep())
-      reads.push(fetches.get(chunk)!.then(keep))
+      if (cold.get(chunk)?.push(i) === undefined) cold.set(chunk, [i])
     }
+    const reads = [...cold].map(([chunk, all]) => {
+      const first = all[0]!
+      const alone = all.length === 1 ? this.rows.fetchValue(chunk, mains[first]!, subs[first]!, cached) : undefined
+      if (alone !== undefined) return alone.then((kv) => void (kvs[first] = kv))
+      return this.rows.fetch(chunk, cached).then((view) => {
+        for (const i of all) kvs[i] = this.#place(view, mains[i]!, subs[i]!, this.#value).keep()
+      })
+    })
     if (reads.length > 0) yield* awaitSteps(Promise.all(reads))
     return kvs as Uint8Array[]
   }

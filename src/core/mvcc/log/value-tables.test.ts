@@ -8,6 +8,7 @@ import { nodeFileSystem } from '../../../host/index.js'
 import { openDiskStore } from '../../../storage/index.js'
 import { hintOf } from './hint.js'
 import { ReadAhead } from './read-ahead.js'
+import { ReadBackOff } from './read-back-off.js'
 import type { RevisionLog } from './revision-log.js'
 import { RangeQuery, SortOrder, SortTarget } from '../read/range.js'
 import { IndexRebuilder } from '../index-rebuilder.js'
@@ -32,6 +33,8 @@ const listOf = (from: number, count: number, set: Partial<RangeQuery> = {}): Ran
 class Rig {
   /** Sizes of the blocking reads. */
   reads: number[] = []
+  /** Sizes of the asynchronous reads. */
+  fetches: number[] = []
   readonly corruptions: StoreFileCorrupt[] = []
   store!: Store
   backend!: Backend
@@ -60,6 +63,11 @@ class Rig {
       file.readNow = (target, position) => {
         this.reads.push(target.length)
         return readNow(target, position)
+      }
+      const read = file.read.bind(file)
+      file.read = (position, length, scratch) => {
+        this.fetches.push(length)
+        return read(position, length, scratch)
       }
       return file
     }
@@ -120,6 +128,23 @@ t.test('a get and a list read only their values, and cache nothing', async (t) =
   t.ok(areValues(rig.read(500), 1))
   t.ok(areValues(rig.read(100, 20), 20))
   t.equal(rig.store.cachedBytes, cachedBytes)
+})
+
+t.test('on a slow disk a previous value is fetched alone, and a row only for several values', async (t) => {
+  const rig = await Rig.create(t, CACHE_BYTES, 1)
+  t.capture(ReadBackOff.prototype, 'begin', () => false)
+  const fetch = async (...keys: number[]): Promise<number[]> => {
+    rig.fetches = []
+    const kvs = await rig.store.fetchPrevious(keys.map((i) => ({ key: nameOf(i), main: rig.store.revision + 1 })))
+    t.ok(keys.every((i, pos) => Buffer.from(kvs[pos]!).includes(valueOf(nameOf(i)))))
+    return rig.fetches
+  }
+  t.ok(areValues(await fetch(1500, 100, 900), 3))
+  t.equal((await fetch(500, 501, 502)).length, 1)
+  t.equal((await fetch(500, 600, 700)).length, 1, 'neighbouring rows share a read')
+  rig.corrupt(nameOf(500))
+  await t.rejects(fetch(500), StoreFileCorrupt)
+  t.equal(rig.corruptions.length, 1)
 })
 
 t.test('values that were written together are read by rows', async (t) => {

@@ -15,11 +15,11 @@
 // Tables lie side by side in pages, which the collector does not look into. The oldest page goes first, and so does one
 // whose chunks have mostly been replaced.
 //
-// A row is also read whole if a value does not match its checksum, if many of its values are needed, or if the read
-// goes through the thread pool.
+// A row is also read whole if a value does not match its checksum, if many of its values are needed, or if a list
+// reads through the thread pool.
 
 import { crc32 } from '@node-rs/crc32'
-import type { Backend } from '../../../env/index.js'
+import type { Backend, RowPart } from '../../../env/index.js'
 import { CHUNK_BYTES, type ChunkView } from './chunk.js'
 import type { Chunk, TablePage } from './chunk-directory.js'
 import { revisionKey } from '../revision-key.js'
@@ -125,6 +125,14 @@ export class ValueTables {
   /** Returns the size of an entry's KeyValue. */
   sizeOf(chunk: Chunk, entry: number): number {
     return chunk.tablePage!.view!.getUint16(entry + SIZE_AT, true)
+  }
+
+  /** Returns the place of an entry's KeyValue in its row. It outlasts the table. */
+  partOf(chunk: Chunk, entry: number): RowPart {
+    const table = chunk.tablePage!.view!
+    const start = table.getUint16(entry + START_AT, true)
+    const checksum = table.getUint32(entry + CHECKSUM_AT, true)
+    return { start, end: start + this.sizeOf(chunk, entry), isIntact: (bytes) => crc32(bytes) === checksum }
   }
 
   /**

@@ -25,6 +25,13 @@ export function coldBackend(rows: Backend, wait: () => Promise<void>): ColdBacke
       cold.reading--
     }
   }
+  const fetch = async (key: Uint8Array): Promise<Uint8Array | undefined> => {
+    const row = rows.get('key', key)
+    cold.reading++
+    await wait()
+    cold.reading--
+    return row
+  }
   const cold: ColdBackend = {
     blockingReads: 0,
     scans: 0,
@@ -33,13 +40,8 @@ export function coldBackend(rows: Backend, wait: () => Promise<void>): ColdBacke
       if (bucket === 'key') cold.blockingReads++
       return rows.get(bucket, key, scratch)
     },
-    fetch: async (key) => {
-      const row = rows.get('key', key)
-      cold.reading++
-      await wait()
-      cold.reading--
-      return row
-    },
+    fetch,
+    fetchPart: async (key, { start, end }) => (await fetch(key))?.subarray(start, end),
     scan: (bucket, lo, hi) => late(rows.scan(bucket, lo, hi)),
     view: () => rows.view(),
     write: (batch) => rows.write(batch),
