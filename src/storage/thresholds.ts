@@ -47,7 +47,7 @@ export const THRESHOLDS = {
   hintSliceBytes: 128 * 1024,
   /** Most read calls for one group of rows (see `#pieces` of locators.ts). */
   runsMax: 8,
-  /** Bounds of the bytes that one batch moves. Within them, it moves twice what writers added since the last move. */
+  /** Bounds of the bytes that one batch moves. It exceeds the lower one only to catch up with the writers. */
   moveBytesMin: 2 * 1024 * 1024,
   moveBytesMax: 32 * 1024 * 1024,
   /** A batch is synced in parts only if it is larger. */

@@ -235,26 +235,6 @@ t.test('frees dead files as fast as continuous writes create them', async (t) =>
   t.equal(machine.fs.openHandles, 0)
 })
 
-t.test('moves live records in batches that grow with those of the writers', async (t) => {
-  const machine = new Machine(4)
-  const store = await machine.open({ fileBytes: 8 * BYTES_PER_IO_CALL })
-  const row = (name: number, value: Uint8Array | undefined): BackendRow => ({
-    bucket: 'key',
-    key: Buffer.of(0, name),
-    value,
-  })
-  const names = Array.from({ length: 96 }, (_, name) => name)
-  await store.write(names.map((name) => row(name, Buffer.alloc(100_000, name))))
-  const [file] = await machine.paths('.val')
-  await store.write(names.filter((name) => name % 2 === 0).map((name) => row(name, undefined)))
-  const batches = machine.catalogue.batches.length
-  await machine.pass(6)
-  t.notOk(await machine.fs.exists(file!))
-  t.equal(machine.catalogue.batches.length - batches, 2, 'one moves the records, one drops the file')
-  t.same(store.get('key', Buffer.of(0, 95)), Buffer.alloc(100_000, 95))
-  await store.close()
-})
-
 t.test('a defragmentation that fills the disk rolls back its moves and its partial write', async (t) => {
   const machine = new Machine(4)
   const { fs } = machine
@@ -354,8 +334,8 @@ t.test('syncs batches and moves in parts on a slow disk, and whole on a fast one
     return syncs.slice(1).map((bytes) => Math.round(bytes / 1e6))
   }
   t.same(await syncsAt(25_000), Array(18).fill(1))
-  t.same(await syncsAt(500_000, 1), [1, 5, 6, 6], 'the first part measures the disk')
-  t.same(await syncsAt(500_000, 50), [1, 3, 2, 6, 6], 'parts grow where each sync is slow')
+  t.same(await syncsAt(500_000, 1), [1, 5, 6, 4, 2], 'the first part measures the disk')
+  t.same(await syncsAt(500_000, 50), [1, 3, 2, 6, 4, 2], 'parts grow where each sync is slow')
 })
 
 t.test(

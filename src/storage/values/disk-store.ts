@@ -117,6 +117,7 @@ export class DiskStore implements Backend {
       renewal,
       spaceMeter: this.#spaceMeter,
       deadBytesMin: fileBytes / 16,
+      lagBytesMax: fileBytes / 2,
     })
   }
 

@@ -3,7 +3,8 @@
 // *Cleaning* moves the live records of a half-dead file to the newest file, and then removes the old one. It must keep
 // up with the writers, although each of their batches delays its next step. Therefore:
 // - Files without live records are freed at once, all in one batch, and concurrently with the moves.
-// - Moves grow with the writers' batches.
+// - It has to pass twice the bytes that writers add: at least half of what it passes is dead. Moves are small, since
+//   their rows are in memory, and grow only while it lags behind that pace (test/sim/cleaning.test.ts).
 // - Two reads, and two removals, run at a time.
 //
 // A file is emptied from its end. When its remaining records do not fit on the disk, or a move fails, the dead end is
@@ -47,6 +48,8 @@ export interface UpkeepParts {
   readonly logger: Logger
   /** Dead bytes below which a file with live records is left alone, except by a defragmentation. */
   readonly deadBytesMin: number
+  /** Bytes of files by which a cleaning may lag behind its pace before its moves grow. */
+  readonly lagBytesMax: number
   readonly spaceMeter: UpkeepSpaceMeter
   readonly renewal?: KeyRenewal | undefined
 }
@@ -61,8 +64,10 @@ export class ValueFileUpkeep {
   readonly #frees = new SerialQueue()
   /** A queued run of `#free` that has not begun. Further callers share it. */
   #nextFree: Promise<void> | undefined
-  /** `writtenBytes` of the log at the last move. */
+  /** `writtenBytes` of the log at the last move, or at the start of the cleaning. */
   #writtenBytes = 0
+  /** Bytes of files that the running cleaning should have passed by then, and has not. */
+  #lagBytes = 0
   /**
    * Buffer that all moves of one cleaning reuse. A new buffer per move would linger until a full garbage collection.
    */
@@ -214,6 +219,8 @@ export class ValueFileUpkeep {
   /** Empties and removes the `wanted` files. Begins with the emptiest, to free space before it needs any. */
   async #clean(wanted: readonly ValueFile[]): Promise<void> {
     const files = this.#filesWith((file) => wanted.includes(file))
+    this.#writtenBytes = this.#log.writtenBytes
+    this.#lagBytes = 0
     for (const file of files) await this.#log.retire(file)
     let freed = this.#free()
     try {
@@ -263,8 +270,9 @@ export class ValueFileUpkeep {
   async #moveTail(file: ValueFile, stepBytes: number): Promise<void> {
     const { writtenBytes } = this.#log
     const { moveBytesMin, moveBytesMax } = THRESHOLDS
-    const bytesMax = Math.min(moveBytesMax, Math.max(moveBytesMin, 2 * (writtenBytes - this.#writtenBytes)))
+    this.#lagBytes += 2 * (writtenBytes - this.#writtenBytes)
     this.#writtenBytes = writtenBytes
+    const bytesMax = Math.min(moveBytesMax, Math.max(moveBytesMin, this.#lagBytes - this.#parts.lagBytesMax))
     const pieces = [...file.livePieces(file.tailWithin(stepBytes))]
     const groups: number[][][] = []
     let bytes = 0
@@ -273,6 +281,8 @@ export class ValueFileUpkeep {
       // Count the dead bytes between the records too, since they are read into the same buffer.
       for (const records of groups.at(-1)!) bytes += file.spanBytes(records)
     }
+    const passedBytes = file.offsetOf(file.liveEnd) - file.offsetOf(groups.at(-1)?.[0]![0] ?? file.liveEnd)
+    this.#lagBytes = Math.max(0, this.#lagBytes - passedBytes)
     // Allocate extra, so that a somewhat larger batch can reuse the buffer.
     if (this.#moveMemory.length < bytes) this.#moveMemory = Buffer.allocUnsafeSlow(Math.ceil(1.5 * bytes))
     let end = 0
