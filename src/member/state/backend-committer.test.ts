@@ -129,6 +129,47 @@ t.test('a batch starts at once after enough bytes', async (t) => {
   t.equal(backend.waiting.length, 1, 'and then the next, without an interval')
 })
 
+const MIB = 1024 * 1024
+const USUAL = { intervalMs: 2000, operationsMax: 10_000, bytesMax: 8 * MIB, unflushedBytesMax: 64 * MIB }
+
+t.test('batches are small on a fast disk, and grow on a slow one', async (t) => {
+  /** Applies 10 MiB a second, and returns the size of the last batch in MiB. */
+  const batchMibAt = async (flushMs: number, mibPerSecond: number): Promise<number> => {
+    const { clock, backend, apply } = await setup(USUAL)
+    let mib = 0
+    backend.write = (rows) => {
+      mib = rows.reduce((sum, { value }) => sum + (value?.length ?? 0), 0) / MIB
+      return new Promise((resolve) => clock.after(2 * flushMs + (1000 * mib) / mibPerSecond, resolve))
+    }
+    for (let i = 0; i < 160; i++) {
+      apply(1, MIB / 4)
+      await clock.advance(25)
+    }
+    return Math.round(mib)
+  }
+  t.equal(await batchMibAt(1, 200), 2)
+  t.equal(await batchMibAt(8, 25), 8, 'little bandwidth')
+  t.equal(await batchMibAt(150, 200), 8, 'slow flushes')
+})
+
+t.test('many rows of background work wait only until the disk has rested', async (t) => {
+  const { clock, backend, rows, committer } = await setup(USUAL)
+  for (const restMs of [0, 20]) {
+    for (const sizeBytes of [1, 2 * MIB]) {
+      rows.put('meta', Buffer.from('row'), new Uint8Array(sizeBytes))
+      committer.noteRows()
+    }
+    if (restMs > 0) await clock.advance(restMs - 1)
+    t.equal(backend.waiting.length, 0)
+    await clock.advance(Math.min(restMs, 1))
+    t.equal(backend.waiting.length, 1)
+    await clock.advance(10)
+    backend.finish()
+    await clock.settle()
+  }
+  t.equal(clock.timers, 0)
+})
+
 t.test('one batch runs at a time, and later changes go into the next one', async (t) => {
   const { clock, backend, committer, apply } = await setup()
   apply(10)

@@ -56,6 +56,13 @@ const BACKGROUND_MS = 100
  * they share a disk or cores, simultaneous batches would delay all of their logs.
  */
 const SPREAD = 0.3
+/**
+ * Changes of this size get an *early* batch, which keeps their memory small, once the disk has rested for `REST_FACTOR`
+ * times as long as the last batch took. On a slow disk they grow to `bytesMax` instead: more batches would multiply its
+ * syncs, which the log needs.
+ */
+const EARLY_BYTES = 2 * 1024 * 1024
+const REST_FACTOR = 2
 
 interface CaptureWaiter {
   readonly resolve: (capture: CapturedState) => void
@@ -102,6 +109,9 @@ export class BackendCommitter {
   /** Callers of `capture` that wait for the next batch. */
   #captures: CaptureWaiter[] = []
   #timer: Timer | undefined
+  #earlyTimer: Timer | undefined
+  /** Time from which an early batch may begin. */
+  #restedMs = 0
   #operations = 0
   #hasBackgroundRows = false
   #running: Promise<void> | undefined
@@ -183,8 +193,21 @@ export class BackendCommitter {
     this.#operations += operations
     if (this.#running !== undefined || this.#paused !== undefined) return
     const { operationsMax, bytesMax } = this.#options.pacing
-    if (this.#operations >= operationsMax || this.unflushedBytes >= bytesMax) void this.#start()
-    else this.#timer ??= this.#options.clock.after(this.#intervalMs(), () => void this.#start())
+    if (this.#operations >= operationsMax || this.unflushedBytes >= bytesMax) return void this.#start()
+    this.#timer ??= this.#options.clock.after(this.#intervalMs(), () => void this.#start())
+    this.#maybeStartEarly()
+  }
+
+  #maybeStartEarly(): void {
+    if (this.#earlyTimer !== undefined || this.unflushedBytes < EARLY_BYTES) return
+    const { clock } = this.#options
+    this.#earlyTimer = clock.after(Math.max(0, this.#restedMs - clock.monotonicMs()), () => void this.#start())
+  }
+
+  #cancelTimers(): void {
+    this.#timer?.cancel()
+    this.#earlyTimer?.cancel()
+    this.#timer = this.#earlyTimer = undefined
   }
 
   #intervalMs(): number {
@@ -197,9 +220,12 @@ export class BackendCommitter {
    * written, so a batch is scheduled within `BACKGROUND_MS`.
    */
   noteRows(): void {
-    if (this.#closed || this.#failure !== undefined || this.#hasBackgroundRows) return
+    if (this.#closed || this.#failure !== undefined) return
+    const isFirst = !this.#hasBackgroundRows
     this.#hasBackgroundRows = true
-    if (this.#running === undefined && this.#paused === undefined) this.#startSoon()
+    if (this.#running !== undefined || this.#paused !== undefined) return
+    if (isFirst) this.#startSoon()
+    else this.#maybeStartEarly()
   }
 
   /**
@@ -235,8 +261,7 @@ export class BackendCommitter {
   /** Stops new batches until `resume`. Resolves when none is running. */
   async pause(): Promise<void> {
     this.#paused = newLatch()
-    this.#timer?.cancel()
-    this.#timer = undefined
+    this.#cancelTimers()
     await this.#running
   }
 
@@ -256,7 +281,7 @@ export class BackendCommitter {
 
   /** Stops all writes, because the state in memory cannot be trusted any more. */
   halt(): void {
-    this.#timer?.cancel()
+    this.#cancelTimers()
     this.#failure ??= new CommitFailed('the member has stopped')
     this.#dropCaptures(this.#failure)
     this.#endPause()
@@ -266,7 +291,7 @@ export class BackendCommitter {
   /** Stops automatic batches, and resolves when the running one is done. */
   async close(): Promise<void> {
     this.#closed = true
-    this.#timer?.cancel()
+    this.#cancelTimers()
     this.#endPause()
     await this.#running
     this.#dropCaptures(new CommitFailed('the member is closing'))
@@ -277,6 +302,7 @@ export class BackendCommitter {
     const { clock, pacing } = this.#options
     this.#timer?.cancel()
     this.#timer = clock.after(Math.min(pacing.intervalMs, BACKGROUND_MS), () => void this.#start())
+    this.#maybeStartEarly()
   }
 
   /** Starts or schedules the next batch, if there is anything to write. */
@@ -313,8 +339,7 @@ export class BackendCommitter {
 
   async #write(): Promise<void> {
     const { backend, clock, describe, duration, machine, onFatal, store } = this.#options
-    this.#timer?.cancel()
-    this.#timer = undefined
+    this.#cancelTimers()
     if (this.#failure !== undefined) return
     this.#operations = 0
     this.#hasBackgroundRows = false
@@ -338,7 +363,9 @@ export class BackendCommitter {
       onFatal(asError(cause))
       return
     }
-    duration.observe((clock.monotonicMs() - startedMs) / 1000)
+    const endedMs = clock.monotonicMs()
+    duration.observe((endedMs - startedMs) / 1000)
+    this.#restedMs = endedMs + REST_FACTOR * (endedMs - startedMs)
     store.flushed(token)
     this.#committed = point
     this.#done++
