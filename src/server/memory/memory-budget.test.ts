@@ -121,7 +121,7 @@ void t.test('caches and queues make way for snapshots that clients save, but key
 })
 
 void t.test('with plenty of memory every buffer has its full size', async (t) => {
-  const sizes = { row_cache: 96 * MIB, row_slots: 32 * MIB, unflushed: 64 * MIB, raft_log: 128 * MIB }
+  const sizes = { row_cache: 96 * MIB, row_slots: 8 * MIB, unflushed: 64 * MIB, raft_log: 128 * MIB }
   matches(t, budgetOf({}).shares, { ...sizes, proposals: 256 * MIB, page_lists: 16 * MIB, leveldb: 16 * MIB })
 })
 

@@ -78,7 +78,7 @@ const IDLE_CLOSES_MAX = 256
 /** Size of each buffer: its percentage of the memory that remains after Node.js, and its maximum in MiB. */
 const BUFFERS = {
   row_cache: [6, 96],
-  row_slots: [1, 32],
+  row_slots: [1, 8],
   page_lists: [1, 16],
   leveldb: [1, 16],
   unflushed: [3, 64],

@@ -178,7 +178,12 @@ t.test('waits for a commit when its own rows pile up', async (t) => {
   await commit(rig.store, rig.rows)
   const { swept } = rig.store.compact(rig.store.revision)
   await rig.clock.settle()
-  t.ok(rig.store.isCompacting && rig.store.pendingBytes < 9 * MIB, `${rig.store.pendingBytes} bytes wait`)
+  t.ok(rig.store.isCompacting && rig.store.pendingBytes < 3 * MIB, `${rig.store.pendingBytes} bytes wait`)
+  rig.store.hurryCompaction()
+  await commit(rig.store, rig.rows)
+  await rig.clock.settle()
+  const { isCompacting, pendingBytes } = rig.store
+  t.ok(isCompacting && pendingBytes > 5 * MIB && pendingBytes < 9 * MIB, `${pendingBytes} bytes wait in a hurry`)
   await rig.finish(swept)
   t.equal(rig.store.counts.compactedRevisions, 1999)
 })

@@ -32,6 +32,8 @@ export const FINISHED_COMPACT_KEY = 'finishedCompactRev'
 
 /** A pass waits for a commit while its uncommitted changes exceed both this size and half of all uncommitted bytes. */
 const UNWRITTEN_BYTES_MAX = 8 * 1024 * 1024
+/** The same for a compaction that is not behind, once rows of this size wait. It saves memory, but takes more commits. */
+const UNHURRIED_BYTES_MAX = 2 * 1024 * 1024
 /** A pass must visit this many bytes per byte that clients write, so the store grows by half at most during it. */
 const LEAD = 2
 /**
@@ -260,7 +262,7 @@ export class Compactor {
     const sweep = new CompactionSweep(index, log, rows, shared.survivors, undefined, pos)
     try {
       while (!this.#stopped && sweep.changedBytes < bytesMax && sweep.visitedBytes < STRETCH_BYTES) {
-        const wait = sweep.prepare('any dead') ?? this.#roomInBatch()
+        const wait = sweep.prepare('any dead') ?? this.#roomInBatch(true)
         if (wait === undefined && this.#step(sweep, STEP_REVISIONS, 'any dead', bytesMax)) return undefined
         yield wait
       }
@@ -359,7 +361,7 @@ export class Compactor {
         changedBytesMax = sweep.changedBytes + (spareBytes > 0 ? spareBytes : STRETCH_BYTES)
         continue
       }
-      const wait = sweep.prepare(rewriting) ?? this.#roomInBatch()
+      const wait = sweep.prepare(rewriting) ?? this.#roomInBatch(this.#isBehind())
       if (wait !== undefined) {
         yield wait
         continue
@@ -391,11 +393,13 @@ export class Compactor {
   }
 
   /** Returns a promise for the next commit while too many of the passes' own rows are unwritten. */
-  #roomInBatch(): Promise<void> | undefined {
+  #roomInBatch(isUrgent: boolean): Promise<void> | undefined {
     const { log } = this.#parts
     let ownBytes = 0
     for (const bytes of this.#unwritten.values()) ownBytes += bytes
-    if (ownBytes <= Math.max(UNWRITTEN_BYTES_MAX, (log.pendingBytes + log.writingBytes) / 2)) return undefined
+    const allBytes = log.pendingBytes + log.writingBytes
+    const bytesMax = isUrgent || allBytes < UNHURRIED_BYTES_MAX ? UNWRITTEN_BYTES_MAX : UNHURRIED_BYTES_MAX
+    if (ownBytes <= Math.max(bytesMax, allBytes / 2)) return undefined
     return this.#writtenUpTo(this.#writtenBatch + 1)
   }
 

@@ -22,6 +22,9 @@ import { ValueTables } from './value-tables.js'
  */
 const ROWS_PART = 1 / 4
 const ROWS_BYTES_MAX = 8 * 1024 * 1024
+/** Beyond this size of the store, ever fewer reads find their row in memory. The cap then shrinks in proportion. */
+const SMALL_STORE_BYTES = 32 * 1024 * 1024
+const ROWS_BYTES_MIN = 2 * 1024 * 1024
 /** Extra scratch space for the header and key that the backend reads with a row. */
 const FRAME_BYTES = 1024
 
@@ -40,6 +43,7 @@ export class ChunkRows {
   readonly #backend: Backend
   readonly #cache: ChunkCache
   readonly #tables: ValueTables
+  readonly #storeBytes: () => number
   #cacheBytes = 0
   /** Reusable read buffer. Its content is valid until the next read. */
   readonly #scratch = Buffer.allocUnsafeSlow(CHUNK_BYTES + FRAME_BYTES)
@@ -51,8 +55,9 @@ export class ChunkRows {
   readonly #fetches = new Map<Chunk, Promise<ChunkView>>()
 
   /** `cacheBytes` limits the tables, and the rows kept in memory only because they were read or written. */
-  constructor(backend: Backend, cacheBytes: number, memory: RowMemory) {
+  constructor(backend: Backend, cacheBytes: number, memory: RowMemory, storeBytes: () => number) {
     this.memory = memory
+    this.#storeBytes = storeBytes
     this.#backend = backend
     this.#cache = new ChunkCache(0, memory)
     this.#tables = new ValueTables(backend)
@@ -76,7 +81,8 @@ export class ChunkRows {
 
   /** Divides a new limit between tables and rows. Rows in use stay valid within this turn. */
   resize(cacheBytes: number): void {
-    const rowsBytes = this.readsValues ? Math.min(cacheBytes * ROWS_PART, ROWS_BYTES_MAX) : cacheBytes
+    const capBytes = Math.max(ROWS_BYTES_MIN, ROWS_BYTES_MAX * Math.min(1, SMALL_STORE_BYTES / this.#storeBytes()))
+    const rowsBytes = this.readsValues ? Math.min(cacheBytes * ROWS_PART, Math.floor(capBytes)) : cacheBytes
     this.#cacheBytes = cacheBytes
     this.#tables.resize(cacheBytes - rowsBytes)
     this.#cache.resize(cacheBytes - this.#tables.bytes, rowsBytes)
@@ -84,6 +90,7 @@ export class ChunkRows {
 
   /** Frees the cached rows and spare memory that were not used since the last call. Called in a turn of its own. */
   age(): void {
+    this.resize(this.#cacheBytes)
     this.#cache.age()
     this.memory.age()
   }

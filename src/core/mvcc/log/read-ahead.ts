@@ -16,7 +16,7 @@ import type { RevisionLog } from './revision-log.js'
 import type { Steps } from '../slices.js'
 
 /** Limits of how far ahead of the pass rows are fetched. The next scan starts when half of this window is used up. */
-const WINDOW_BYTES = 4 * 1024 * 1024
+const WINDOW_BYTES = 2 * 1024 * 1024
 const WINDOW_CHUNKS = 1024
 /** Unit of the memory that scans read into. */
 const SLAB_BYTES = 1024 * 1024

@@ -62,7 +62,7 @@ export class RevisionLog {
 
   /** `cacheBytes` as for `ChunkRows`, `aheadBytes` as for `PagedListCache`. */
   constructor(backend: Backend, cacheBytes: number, memory = new RowMemory(), aheadBytes?: number) {
-    this.rows = new ChunkRows(backend, cacheBytes, memory)
+    this.rows = new ChunkRows(backend, cacheBytes, memory, () => this.#rowBytes)
     this.pageLists = new PagedListCache(aheadBytes)
   }
 
@@ -288,7 +288,6 @@ export class RevisionLog {
    * own.
    */
   flushed(batch: number): void {
-    this.rows.memory.reclaim()
     while (this.#writing.length > 0 && this.#writing[0]!.batch <= batch) {
       const written = this.#writing.shift()!
       this.#writingBytes -= written.bytes
@@ -298,6 +297,8 @@ export class RevisionLog {
         this.rows.written(chunk)
       }
     }
+    // Reclaim last, so that the next batch reuses the rows of this one. Otherwise two batches would lie idle.
+    this.rows.memory.reclaim()
   }
 
   /**

@@ -64,11 +64,11 @@ t.test('copies a row from elsewhere into a slot', async (t) => {
 
 t.test('keeps free slots only up to the limit', async (t) => {
   const memory = new RowMemory()
-  const views = Array.from({ length: 2100 }, () => new ChunkView(rowOf(memory, 12_000).bytes))
+  const views = Array.from({ length: 600 }, () => new ChunkView(rowOf(memory, 12_000).bytes))
   for (const view of views) memory.letGo(view)
   memory.reclaim()
-  for (let i = 0; i < 2100; i++) memory.take(SLOT)
-  t.equal(memory.reused, 2048)
+  for (let i = 0; i < 600; i++) memory.take(SLOT)
+  t.equal(memory.reused, 512)
 })
 
 t.test('steady writes allocate no new rows once the cache is full', async (t) => {
@@ -96,6 +96,7 @@ t.test('steady writes allocate no new rows once the cache is full', async (t) =>
   t.ok(taken - takenBefore > 200, `${taken - takenBefore} rows`)
   t.equal(rowMemory.reused - reusedBefore, taken - takenBefore, 'all in the place of others')
   t.ok(store.cachedBytes <= cacheBytes)
+  t.ok(rowMemory.spareBytes <= 30 * SLOT, `${rowMemory.spareBytes / SLOT} spare slots for batches of 27 rows`)
 })
 
 t.test('the cache grows only by rows that are likely to be read again', async (t) => {

@@ -11,8 +11,8 @@ import { CHUNK_BYTES, type ChunkView } from './chunk.js'
 const SLOT_BYTES = CHUNK_BYTES
 /** Smaller rows have memory of their own: they are few, and would waste more than half of a slot. */
 const SHARE_BYTES_MIN = SLOT_BYTES / 2
-/** Default limit of unused slots: about as many as one commit frees. */
-const SPARE_BYTES_MAX = 2048 * SLOT_BYTES
+/** Default limit of unused slots: about as many as a large commit frees. */
+const SPARE_BYTES_MAX = 512 * SLOT_BYTES
 
 /** Reports whether a row of this size is kept in a slot, not in memory of its own. */
 const fitsSlot = (sizeBytes: number): boolean => sizeBytes >= SHARE_BYTES_MIN && sizeBytes <= SLOT_BYTES

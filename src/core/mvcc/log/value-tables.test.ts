@@ -9,12 +9,12 @@ import { openDiskStore } from '../../../storage/index.js'
 import { hintOf } from './hint.js'
 import { ReadAhead } from './read-ahead.js'
 import { ReadBackOff } from './read-back-off.js'
-import type { RevisionLog } from './revision-log.js'
+import { RevisionLog } from './revision-log.js'
 import { RangeQuery, SortOrder, SortTarget } from '../read/range.js'
 import { IndexRebuilder } from '../index-rebuilder.js'
 import { runStepsToEnd } from '../slices.js'
 import type { Store } from '../store.js'
-import { commit, key, openStore, rangeOf, sweep } from '#support/core/mvcc.js'
+import { commit, key, MemoryBackend, openStore, rangeOf, RowList, sweep } from '#support/core/mvcc.js'
 import { HandClock } from '#support/env.js'
 import { temporaryDirectory } from '#support/host.js'
 
@@ -171,6 +171,21 @@ t.test('a row that is read stays in memory only while the cache has room', async
   t.same(rig.read(500), [], 'and evict nothing')
 })
 
+t.test('a small store caches 8 MiB of rows, and a large one 2 MiB', async (t) => {
+  const MIB = 1024 * 1024
+  const backend = Object.assign(new MemoryBackend(), { readAt: () => false })
+  const cachedMib = (storeMib: number): number => {
+    const log = new RevisionLog(backend, 96 * MIB)
+    log.adopt(1, 0, storeMib * MIB, 0, 0, 0)
+    log.ageCaches()
+    for (let main = 2; main < 200; main++) log.append(main, 0, false, Buffer.alloc(16_000))
+    log.flushed(log.collect(new RowList()))
+    // A quarter of the rows' limit is for written ones.
+    return Math.round((4 * log.rows.cachedBytes) / MIB)
+  }
+  t.same([1, 25, 64, 128, 1000].map(cachedMib), [8, 8, 4, 2, 2])
+})
+
 t.test('fetched rows may take what the tables leave of the cache', async (t) => {
   const rig = await Rig.create(t)
   const log = await rig.coldLog(400_000)
@@ -207,7 +222,7 @@ t.test('a pass over all rows reuses the memory of its scans', async (t) => {
     buffers.add(ahead.view(log.chunkAt(pos)!)!.bytes.buffer)
   }
   const sizeBytes = [...buffers].reduce((sum, { byteLength }) => sum + byteLength, 0)
-  t.ok(sizeBytes < 10_000_000, `${sizeBytes} bytes`)
+  t.ok(sizeBytes < 5_000_000, `${sizeBytes} bytes`)
 })
 
 t.test('tables keep to their limit, and are made again', async (t) => {
