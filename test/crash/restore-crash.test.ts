@@ -3,11 +3,20 @@
 // refuses.
 //
 // Runs: computing
+import { createHash } from 'node:crypto'
 import t from 'tap'
 import { seededRandom, seedsToRun } from '#support/base.js'
 import { silentLogger } from '#src/env/index.js'
 import { restoreSnapshot } from '#src/backup/snapshot/index.js'
-import { EtcdDatabase, fileSource, hasWal, planSnapshotFile, readWal } from '#src/storage/index.js'
+import {
+  EtcdDatabase,
+  computeDatabaseOrigin,
+  fileSource,
+  hasWal,
+  planSnapshotFile,
+  readWal,
+  withSource,
+} from '#src/storage/index.js'
 import { SimFileSystem } from '../support/sim-file-system.js'
 import { databaseBuckets } from '#src/member/index.js'
 import { MemoryBackend, commit, key, openStore, value } from '#support/core/mvcc.js'
@@ -27,6 +36,8 @@ const snapshotFile = async (): Promise<Uint8Array> => {
   for (let i = 0; i < KEYS; i++) {
     const txn = store.beginWrite()
     txn.put(key(`k${i}`), value('x'.repeat(i)), NO_LEASE)
+    if (i % 10 === 9) txn.put(key(`k${i - 1}`), value('changed'), NO_LEASE)
+    if (i % 10 === 5) txn.deleteKey(key(`k${i - 1}`))
     txn.end()
   }
   await commit(store, backend)
@@ -146,4 +157,41 @@ t.test('a restore that fails leaves the files of a server that has started meanw
   }
   await rejects(t, restore(fs, '/log'), /ENOTEMPTY/)
   t.same(await changedOf(fs, files), [])
+})
+
+t.test('the log has the origin of the written database, although its keys are not read back', async (t) => {
+  const fs = new SimFileSystem({ random: seededRandom(1) })
+  const bytes = await snapshotFile()
+  await (await fs.open('/backup.db', 'create')).write(bytes, 0)
+  const open = fs.open.bind(fs)
+  let readBackBytes = 0
+  fs.open = async (path, ...rest) => {
+    const file = await open(path, ...rest)
+    if (!path.endsWith('/snap/db')) return file
+    const read = file.read.bind(file)
+    file.read = (position, length, scratch) => ((readBackBytes += length), read(position, length, scratch))
+    return file
+  }
+  await restore(fs, undefined)
+  t.ok(readBackBytes < bytes.length / 2, `${readBackBytes} of ${bytes.length} bytes`)
+  const { origin } = await readWal(fs, `${DATA}/member/wal`, `${DATA}/member/snap`, { logger: silentLogger })
+  const computed = await withSource(fs, `${DATA}/member/snap/db`, async (source) =>
+    computeDatabaseOrigin(await EtcdDatabase.open(source)),
+  )
+  t.match(origin, /^revision-301-/)
+  t.equal(origin, computed)
+})
+
+t.test('a row of another revision is refused, also with a right checksum, and nothing stays', async (t) => {
+  const bytes = Buffer.from(await snapshotFile())
+  // In the KeyValue, the key is followed by its revisions of creation and modification, each with a tag.
+  bytes[bytes.indexOf('\x0a\x03k50') + 8]!++
+  createHash('sha256')
+    .update(bytes.subarray(0, -32))
+    .digest()
+    .copy(bytes, bytes.length - 32)
+  const fs = new SimFileSystem({ random: seededRandom(1) })
+  await (await fs.open('/backup.db', 'create')).write(bytes, 0)
+  await rejects(t, restore(fs, undefined), /backup\.db.*bucket "key".*value of revision 53/)
+  t.same(await fs.list(DATA), [])
 })

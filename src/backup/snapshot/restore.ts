@@ -11,12 +11,13 @@
 import { dirname } from 'node:path'
 import { type Origin, hexId } from '../../base/index.js'
 import { Keyring, type SecretKey, sealedFileSystem } from '../../storage/encryption/index.js'
-import type { Clock, FileHandle, FileSystem, LogProvider, Logger } from '../../env/index.js'
+import type { Clock, DatabaseBucket, FileHandle, FileSystem, LogProvider, Logger } from '../../env/index.js'
 import { type InitialMember, createRestoredLog, initialMembers } from '../../member/index.js'
 import type { MemberRecord } from '../../proto/index.js'
 import {
   type ByteSource,
   EtcdDatabase,
+  LiveKeySum,
   UNFINISHED_RESTORE,
   createWal,
   databaseIn,
@@ -25,7 +26,8 @@ import {
   isSegment,
   memberDirIn,
   openSnapshot,
-  computeDatabaseOrigin,
+  isTombstoneKey,
+  originWith,
   planDatabase,
   snapDirIn,
   walDirIn,
@@ -106,9 +108,9 @@ export const restoreState = async (options: RestoreTarget, open: () => Promise<S
     const target =
       keys.length === 0 ? options : { ...options, fs: sealedFileSystem(fs, await Keyring.create(fs, part, keys)) }
     const path = `${snapDirIn(part)}/${database}`
-    await writeRestored(target, await open(), members, path)
+    const live = await writeRestored(target, await open(), members, path)
     const origin = await withSource(target.fs, path, async (source) =>
-      computeDatabaseOrigin(await EtcdDatabase.open(source)),
+      originWith(await EtcdDatabase.open(source), live),
     )
     await fs.makeDirectory(dirname(walPart))
     await makeLog(target, walPart, snapDirIn(part), origin)
@@ -156,11 +158,11 @@ const readSnapshot = async (
   let read = 0
   const counted: ByteSource = {
     ...source,
-    read: (position, length) => {
+    read: (position, length, scratch) => {
       read += length
       // The snapshot is read once for the checksum and once to count rows. Later reads belong to the writing step.
       onProgress?.('reading', Math.min(1, read / source.sizeBytes / (skipHashCheck ? 1 : 2)))
-      return source.read(position, length)
+      return source.read(position, length, scratch)
     },
   }
   const { database, checksum } = await openSnapshot(counted, skipHashCheck)
@@ -171,27 +173,41 @@ const readSnapshot = async (
   return storedState(await EtcdDatabase.open(database))
 }
 
+/** Returns the sum of the written keys, which saves a pass over the file for its origin. */
 const writeRestored = async (
   { fs, logger, bumpRevision, onProgress }: RestoreTarget,
   state: StoredState,
   members: readonly MemberRecord[],
   target: string,
-): Promise<void> => {
+): Promise<LiveKeySum> => {
   const { buckets, revision } = restoredState(state, members, bumpRevision)
   const plan = await planDatabase(buckets)
   if (bumpRevision > 0) {
     const bumped = { 'latest-revision': state.revision, 'new-latest-revision': revision }
     logger.info('bumping latest revision', { ...bumped, 'bump-amount': bumpRevision })
   }
+  const live = new LiveKeySum()
+  const summed = buckets.map((bucket) => (bucket.name === 'key' ? addingTo(live, bucket) : bucket))
   const output = await fs.open(target, 'create')
   try {
-    await writeAll(output, writeDatabase(plan, buckets, CHUNK_BYTES), (written) =>
+    await writeAll(output, writeDatabase(plan, summed, CHUNK_BYTES), (written) =>
       onProgress?.('writing', written / plan.sizeBytes),
     )
   } finally {
     await output.close()
   }
+  return live
 }
+
+const addingTo = (live: LiveKeySum, { name, rows }: DatabaseBucket): DatabaseBucket => ({
+  name,
+  rows: async function* () {
+    for await (const slice of rows()) {
+      slice.forEach(({ key, value }) => live.add(value, isTombstoneKey(key)))
+      yield slice
+    }
+  },
+})
 
 const writeAll = async (
   file: FileHandle,

@@ -26,8 +26,10 @@ export interface StoredState {
 export const storedState = async (database: EtcdDatabase): Promise<StoredState> => {
   const names = new Set<string>([...BUCKETS, ...database.file.buckets().map(({ name }) => name)])
   const buckets = [...names].sort().map((name): DatabaseBucket => {
-    const bucket: DatabaseBucket = { name, rows: () => storedRows(database, name) }
-    return name === 'key' ? { ...bucket, measure: (row) => measureRevisions(database, row) } : bucket
+    const stored = database.file.bucket(name)
+    if (stored === undefined) return bucketOf(name, [])
+    const rows = name === 'key' ? () => database.revisionRows() : () => stored.scan()
+    return { name, rows, measure: (row) => stored.measure(row) }
   })
   return { buckets, revision: await database.currentRevision() }
 }
@@ -98,19 +100,5 @@ const withLastRow = ({ name, rows, measure }: DatabaseBucket, last: LeafRow): Da
     yield [last]
   },
 })
-
-async function* storedRows(database: EtcdDatabase, name: string): AsyncGenerator<readonly LeafRow[], void, undefined> {
-  yield* database.file.bucket(name)?.scan() ?? []
-}
-
-/** Reads the rows as revisions, which also validates them. */
-const measureRevisions = async (
-  database: EtcdDatabase,
-  row: (keyBytes: number, valueBytes: number) => void,
-): Promise<void> => {
-  for await (const rows of database.revisions()) {
-    for (const { tombstone, keyValue } of rows) row(tombstone ? 18 : 17, keyValue.length)
-  }
-}
 
 const byKey = (a: LeafRow, b: LeafRow): number => compareBytes(a.key, b.key)

@@ -6,7 +6,7 @@
 // file, even of a corrupt one (reader.test.ts, mutations.test.ts).
 
 import { compareBytes, copyBytes } from '../../base/index.js'
-import type { ByteReadAhead } from './byte-source.js'
+import { type ByteReadAhead, READ_AHEAD_BYTES } from './byte-source.js'
 import { BboltCorrupt } from './errors.js'
 import { BUCKET_FLAG, BUCKET_HEADER_BYTES, PageFlag, toDataView } from './format.js'
 import type { BranchPage, LeafPage, LeafRow } from './page.js'
@@ -78,10 +78,37 @@ export class BboltBucket {
    * @throws BboltCorrupt
    */
   async *scan(lo?: Uint8Array, hi?: Uint8Array): AsyncGenerator<readonly LeafRow[], void, undefined> {
-    for await (const { rows } of this.leaves(lo, hi)) {
-      const inside = trim(rows, lo, hi)
+    for await (const leaf of this.leaves(lo, hi)) {
+      const inside = trim(leaf.rows(), lo, hi)
       if (inside.length > 0) yield inside
     }
+  }
+
+  /**
+   * Reports the lengths of each row, in key order.
+   * @throws BboltCorrupt
+   */
+  async measure(row: (keyBytes: number, valueBytes: number) => void): Promise<void> {
+    for await (const leaf of this.leaves()) leaf.measure(row)
+  }
+
+  /**
+   * Like `scan` of all rows, but joins pages to slices of about `READ_AHEAD_BYTES`. A step of a chain of asynchronous
+   * generators costs more than the rows of one page.
+   * @throws BboltCorrupt
+   */
+  async *scanInBlocks(): AsyncGenerator<readonly LeafRow[], void, undefined> {
+    let rows: LeafRow[] = []
+    let sizeBytes = 0
+    for await (const leaf of this.leaves()) {
+      leaf.rows(rows)
+      sizeBytes += Math.max(leaf.end, this.#pages.meta.pageBytes)
+      if (sizeBytes < READ_AHEAD_BYTES) continue
+      yield rows
+      rows = []
+      sizeBytes = 0
+    }
+    if (rows.length > 0) yield rows
   }
 
   /**
@@ -100,7 +127,7 @@ export class BboltBucket {
    * @throws BboltCorrupt
    */
   async last(): Promise<LeafRow | undefined> {
-    if (this.#inline !== undefined) return this.#inline.rows.at(-1)
+    if (this.#inline !== undefined) return this.#inline.rows().at(-1)
     return this.#lastBelow(this.#root, NO_BOUNDS, 0, this.#pages.readAhead(), new BitSet(this.#pages.meta.highWater))
   }
 
@@ -148,7 +175,7 @@ export class BboltBucket {
     reached: BitSet,
   ): Promise<LeafRow | undefined> {
     const page = await this.#read(id, bounds, depth, ahead, reached)
-    if (page.flags === PageFlag.LEAF) return page.rows.at(-1)
+    if (page.flags === PageFlag.LEAF) return page.rows().at(-1)
     const { keys, ids } = page
     for (let i = ids.length - 1; i >= 0; i--) {
       const child: PageKeyBounds = { lower: keys[i], upper: keys[i + 1] ?? bounds.upper }

@@ -6,8 +6,11 @@ export interface ByteSource {
   /** Name of the source in errors. */
   readonly path: string
   readonly sizeBytes: number
-  /** Reads `length` bytes, or fewer at the end. The caller may keep the result. */
-  read(position: number, length: number): Promise<Uint8Array>
+  /**
+   * Reads `length` bytes, or fewer at the end. The caller may keep the result. It may point into `scratch`, which must have
+   * `length` bytes.
+   */
+  read(position: number, length: number, scratch?: Uint8Array): Promise<Uint8Array>
 }
 
 /**
@@ -16,7 +19,7 @@ export interface ByteSource {
 export const fileSource = async (path: string, file: FileHandle): Promise<ByteSource> => ({
   path,
   sizeBytes: await file.sizeBytes(),
-  read: (position, length) => file.read(position, length),
+  read: (position, length, scratch) => file.read(position, length, scratch),
 })
 
 /** Calls `use` with a source on the file at `path`, which is closed afterwards. */

@@ -57,8 +57,16 @@ export class EtcdDatabase {
   }
 
   /** Yields all rows of `key` from revision `from` on, ascending, one page at a time. */
-  async *revisions(from?: Uint8Array): AsyncGenerator<readonly EtcdRevisionRow[], void, undefined> {
-    yield* this.#slices('key', decodeRevisionRow, from)
+  revisions(from?: Uint8Array): AsyncGenerator<readonly EtcdRevisionRow[], void, undefined> {
+    return this.#slices('key', decodeRevisionRow, from)
+  }
+
+  /** Yields all rows of `key` as they are stored, many pages at a time, with the checks of `revisions`. */
+  async *revisionRows(): AsyncGenerator<readonly LeafRow[], void, undefined> {
+    for await (const rows of this.file.bucket('key')?.scanInBlocks() ?? []) {
+      rows.forEach((row) => this.#decode('key', row, decodeRevisionRow))
+      yield rows
+    }
   }
 
   /** Returns the last row of `key`, which has the newest revision. Undefined for an empty store. */

@@ -103,16 +103,18 @@ export const encodeRevisionKey = (main: number, sub: number, tombstone: boolean)
   return key
 }
 
+export const isTombstoneKey = (key: Uint8Array): boolean =>
+  key.length === REVISION_BYTES + 1 && key[REVISION_BYTES] === TOMBSTONE
+
 /**
  * Decodes a row of `key`, and checks that the value belongs to the revision.
  * @throws MalformedRow MalformedMessage
  */
 export const decodeRevisionRow = ({ key, value }: LeafRow): EtcdRevisionRow => {
-  const tombstone = key.length === REVISION_BYTES + 1 && key[REVISION_BYTES] === TOMBSTONE
+  const tombstone = isTombstoneKey(key)
   if ((key.length !== REVISION_BYTES && !tombstone) || key[8] !== SEPARATOR) throw new MalformedRow('no revision key')
-  const view = toDataView(key)
-  const main = counterAt(view, 0)
-  const sub = counterAt(view, 9)
+  const main = counterAt(key, 0)
+  const sub = counterAt(key, 9)
   if (value.length > 0) {
     keyValue.load(value)
     if (keyValue.keyStart === keyValue.keyEnd) throw new MalformedRow('no key')
@@ -180,7 +182,7 @@ export const decodeAuthEnabled = (value: Uint8Array): boolean => {
 /** @throws MalformedRow */
 export const decodeCounter = (value: Uint8Array): number => {
   if (value.length !== 8) throw new MalformedRow(`integer of ${value.length} bytes`)
-  return counterAt(toDataView(value), 0)
+  return counterAt(value, 0)
 }
 
 /** Encodes a big-endian u64 into a new buffer. */
@@ -196,7 +198,7 @@ export const encodeCounter = (value: number): Uint8Array => {
  */
 export const decodeCompactRevision = (value: Uint8Array): number => {
   if (value.length !== REVISION_BYTES || value[8] !== SEPARATOR) throw new MalformedRow('no revision')
-  return counterAt(toDataView(value), 0)
+  return counterAt(value, 0)
 }
 
 /** @throws MalformedRow */
@@ -282,10 +284,12 @@ const parseObject = (text: string): Readonly<Record<string, unknown>> => {
   return value as Readonly<Record<string, unknown>>
 }
 
-const counterAt = (view: DataView, at: number): number => {
-  const high = view.getUint32(at)
-  if (high > 0x1f_ffff) throw new MalformedRow('integer beyond 2^53-1')
-  return high * 2 ** 32 + view.getUint32(at + 4)
+/** Reads a u64 without a DataView, which would be made for each row of a store. */
+const counterAt = (bytes: Uint8Array, at: number): number => {
+  let counter = 0
+  for (let i = at; i < at + 8; i++) counter = counter * 256 + bytes[i]!
+  if (counter > Number.MAX_SAFE_INTEGER) throw new MalformedRow('integer beyond 2^53-1')
+  return counter
 }
 
 const utf8Of = (bytes: Uint8Array): string => bufferOf(bytes).toString()

@@ -2,7 +2,7 @@ export { type ByteSource, fileSource, memorySource, withSource } from './byte-so
 export { BitSet } from './bit-set.js'
 export { BboltCorrupt } from './errors.js'
 export { KeyTable } from './key-table.js'
-export { computeDatabaseOrigin } from './origin.js'
+export { LiveKeySum, computeDatabaseOrigin, originWith } from './origin.js'
 export { type LeafRow } from './page.js'
 export { BboltReader } from './reader.js'
 export { snapshotProblem } from './snapshot-problem.js'
@@ -19,4 +19,5 @@ export {
   encodeRemovedRow,
   encodeRevisionKey,
   type EtcdMeta,
+  isTombstoneKey,
 } from './etcd-rows.js'

@@ -17,9 +17,22 @@ import { KeyTable } from './key-table.js'
  * @throws BboltCorrupt
  */
 export async function computeDatabaseOrigin(database: EtcdDatabase, onProgress?: () => void): Promise<Origin> {
+  const live = new LiveKeySum()
+  for await (const rows of database.revisions()) {
+    for (const { keyValue, tombstone } of rows) live.add(keyValue, tombstone)
+    onProgress?.()
+  }
+  return originWith(database, live)
+}
+
+/**
+ * Like `computeDatabaseOrigin`, for a caller that has added all revisions of the database to `live`.
+ * @throws BboltCorrupt
+ */
+export async function originWith(database: EtcdDatabase, live: LiveKeySum): Promise<Origin> {
   const revision = await database.currentRevision()
   const auth = await database.auth()
-  const hash = createHash('sha256').update(`${await sumOfLiveKeys(database, onProgress)} ${auth.enabled}`)
+  const hash = createHash('sha256').update(`${live.sum()} ${auth.enabled}`)
   let isEmpty = revision === 1 && auth.revision <= 1
   for (const bucket of ['lease', 'authUsers', 'authRoles']) {
     hash.update(bucket)
@@ -33,25 +46,28 @@ export async function computeDatabaseOrigin(database: EtcdDatabase, onProgress?:
 }
 
 /** Adds up the checksums of the newest KeyValue of each key. */
-async function sumOfLiveKeys(database: EtcdDatabase, onProgress?: () => void): Promise<number> {
-  const live = new KeyTable()
-  const view = new KeyValueView()
-  // To save memory, the table identifies a key by two checksums, 8 bytes in all.
-  const name = Buffer.alloc(8)
-  for await (const rows of database.revisions()) {
-    for (const { keyValue, tombstone } of rows) {
-      // Skip the empty row that `snapshot restore --bump-revision` adds.
-      if (keyValue.length === 0) continue
-      const { keyStart, keyEnd } = view.load(keyValue)
-      const key = keyValue.subarray(keyStart, keyEnd)
-      name.writeUInt32LE(crc32(key), 0)
-      name.writeUInt32LE(crc32c(key), 4)
-      if (tombstone) live.delete(name, 0, name.length)
-      else live.set(name, 0, name.length, 0, crc32c(keyValue))
-    }
-    onProgress?.()
+export class LiveKeySum {
+  readonly #live = new KeyTable()
+  readonly #view = new KeyValueView()
+  /** To save memory, the table identifies a key by two checksums, 8 bytes in all. */
+  readonly #checksums = new Uint32Array(2)
+  readonly #name = new Uint8Array(this.#checksums.buffer)
+
+  /** Takes the rows in ascending order. */
+  add(keyValue: Uint8Array, tombstone: boolean): void {
+    // Skip the empty row that `snapshot restore --bump-revision` adds.
+    if (keyValue.length === 0) return
+    const { keyStart, keyEnd } = this.#view.load(keyValue)
+    const key = keyValue.subarray(keyStart, keyEnd)
+    this.#checksums[0] = crc32(key)
+    this.#checksums[1] = crc32c(key)
+    if (tombstone) this.#live.delete(this.#name, 0, this.#name.length)
+    else this.#live.set(this.#name, 0, this.#name.length, 0, crc32c(keyValue))
   }
-  let sum = 0
-  live.forEach((_, checksum) => (sum = (sum + checksum) % 2 ** 52))
-  return sum
+
+  sum(): number {
+    let sum = 0
+    this.#live.forEach((_, checksum) => (sum = (sum + checksum) % 2 ** 52))
+    return sum
+  }
 }

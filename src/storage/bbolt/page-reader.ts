@@ -81,12 +81,12 @@ export class PageReader {
   ): Promise<LeafPage | BranchPage> {
     const bytes = await this.read(id, ahead, reached)
     const page = this.decode(`page ${id}`, bytes, holds)
-    const [first, last] =
-      page.flags === PageFlag.BRANCH ? [page.keys[0], page.keys.at(-1)] : [page.rows[0]?.key, page.rows.at(-1)?.key]
-    if (first !== undefined && bounds.lower !== undefined && compareBytes(first, bounds.lower) < 0) {
+    const count = page.flags === PageFlag.BRANCH ? page.keys.length : page.count
+    if (count === 0) return page
+    if (bounds.lower !== undefined && compareKeyOf(page, 0, bounds.lower) < 0) {
       this.refuse(id, 'first key is below the one in the branch above')
     }
-    if (last !== undefined && bounds.upper !== undefined && compareBytes(last, bounds.upper) >= 0) {
+    if (bounds.upper !== undefined && compareKeyOf(page, count - 1, bounds.upper) >= 0) {
       this.refuse(id, 'last key belongs to the next page')
     }
     return page
@@ -106,3 +106,6 @@ export class PageReader {
     throw new BboltCorrupt(this.path, `page ${id}`, what)
   }
 }
+
+const compareKeyOf = (page: LeafPage | BranchPage, i: number, key: Uint8Array): number =>
+  page.flags === PageFlag.BRANCH ? compareBytes(page.keys[i]!, key) : page.compareKey(i, key)

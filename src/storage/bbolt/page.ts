@@ -1,7 +1,6 @@
 // Decodes and validates one bbolt page. These pages have no checksum, but bbolt stores keys and values without gaps. So
 // a corrupt count, position or length contradicts the next element.
 
-import { compareBytes } from '../../base/index.js'
 import {
   BUCKET_FLAG,
   ELEMENT_BYTES,
@@ -17,15 +16,56 @@ export interface LeafRow {
   readonly value: Uint8Array
 }
 
-export interface LeafPage {
-  readonly flags: typeof PageFlag.LEAF
-  /** Views into the page, in key order. */
-  readonly rows: readonly LeafRow[]
-  /** All keys and values of the page as one run of bytes, from which a database's hash is computed. */
-  readonly data: Uint8Array
+/** A validated leaf. It makes views only on request, since they cost more than the validation. */
+export class LeafPage {
+  readonly flags = PageFlag.LEAF
+  readonly count: number
   /** End position of the data. */
   readonly end: number
+  readonly #bytes: Uint8Array
+  readonly #view: DataView
+
+  constructor(bytes: Uint8Array, view: DataView, count: number, end: number) {
+    this.#bytes = bytes
+    this.#view = view
+    this.count = count
+    this.end = end
+  }
+
+  /** Appends views into the page to `rows`, in key order, and returns `rows`. */
+  rows(rows: LeafRow[] = []): LeafRow[] {
+    for (let i = 0, pos = elementAt(this.count); i < this.count; i++) {
+      const key = this.#bytes.subarray(pos, (pos += this.#keyBytes(i)))
+      rows.push({ key, value: this.#bytes.subarray(pos, (pos += this.#valueBytes(i))) })
+    }
+    return rows
+  }
+
+  /** Returns all keys and values of the page as one run of bytes, from which a database's hash is computed. */
+  data(): Uint8Array {
+    return this.#bytes.subarray(elementAt(this.count), this.end)
+  }
+
+  /** Compares the key of row `i` with `key`. */
+  compareKey(i: number, key: Uint8Array): number {
+    const start = elementAt(i) + this.#view.getUint32(elementAt(i) + 4, true)
+    return compareKeys(this.#bytes, start, this.#keyBytes(i), key, 0, key.length)
+  }
+
+  measure(row: (keyBytes: number, valueBytes: number) => void): void {
+    for (let i = 0; i < this.count; i++) row(this.#keyBytes(i), this.#valueBytes(i))
+  }
+
+  #keyBytes(i: number): number {
+    return this.#view.getUint32(elementAt(i) + 8, true)
+  }
+
+  #valueBytes(i: number): number {
+    return this.#view.getUint32(elementAt(i) + 12, true)
+  }
 }
+
+const elementAt = (i: number): number => PAGE_HEADER_BYTES + i * ELEMENT_BYTES
 
 export interface BranchPage {
   readonly flags: typeof PageFlag.BRANCH
@@ -77,59 +117,74 @@ export const contentEnd = (page: Uint8Array): number | undefined => {
 }
 
 const decodeLeaf = (page: Uint8Array, view: DataView, count: number, holds: number): LeafPage => {
-  const rows: LeafRow[] = []
-  const dataStart = PAGE_HEADER_BYTES + count * ELEMENT_BYTES
-  let pos = dataStart
-  let previous: Uint8Array | undefined
+  let pos = elementAt(count)
+  let previous = 0
+  let previousBytes = 0
   for (let i = 0; i < count; i++) {
-    const element = PAGE_HEADER_BYTES + i * ELEMENT_BYTES
+    const element = elementAt(i)
     if (view.getUint32(element, true) !== holds) {
       throw new MalformedPage(`element ${i}: ${holds === BUCKET_FLAG ? 'a row among buckets' : 'a bucket among rows'}`)
     }
     const keyBytes = view.getUint32(element + 8, true)
     const valueBytes = view.getUint32(element + 12, true)
-    const key = keyAt(page, i, element + view.getUint32(element + 4, true), pos, keyBytes, previous)
-    pos += keyBytes
-    if (valueBytes > VALUE_BYTES_MAX || pos + valueBytes > page.length) {
+    checkKey(page, i, element + view.getUint32(element + 4, true), pos, keyBytes, previous, previousBytes)
+    previous = pos
+    previousBytes = keyBytes
+    pos += keyBytes + valueBytes
+    if (valueBytes > VALUE_BYTES_MAX || pos > page.length) {
       throw new MalformedPage(`element ${i}: value of ${valueBytes} bytes goes beyond the page`)
     }
-    rows.push({ key, value: page.subarray(pos, pos + valueBytes) })
-    pos += valueBytes
-    previous = key
   }
-  return { flags: PageFlag.LEAF, rows, data: page.subarray(dataStart, pos), end: pos }
+  return new LeafPage(page, view, count, pos)
 }
 
 const decodeBranch = (page: Uint8Array, view: DataView, count: number): BranchPage => {
   if (count === 0) throw new MalformedPage('branch without children')
   const keys: Uint8Array[] = []
   const ids: number[] = []
-  let pos = PAGE_HEADER_BYTES + count * ELEMENT_BYTES
+  let pos = elementAt(count)
   for (let i = 0; i < count; i++) {
-    const element = PAGE_HEADER_BYTES + i * ELEMENT_BYTES
+    const element = elementAt(i)
     const keyBytes = view.getUint32(element + 4, true)
-    const key = keyAt(page, i, element + view.getUint32(element, true), pos, keyBytes, keys[i - 1])
-    keys.push(key)
+    const previousBytes = keys.at(-1)?.length ?? 0
+    checkKey(page, i, element + view.getUint32(element, true), pos, keyBytes, pos - previousBytes, previousBytes)
+    keys.push(page.subarray(pos, pos + keyBytes))
     ids.push(Number(view.getBigUint64(element + 8, true)))
     pos += keyBytes
   }
   return { flags: PageFlag.BRANCH, keys, ids }
 }
 
-const keyAt = (
+/** Checks the key of element `i`. The key before it begins at `previous`; it is empty for the first element. */
+const checkKey = (
   page: Uint8Array,
   i: number,
   claimed: number,
   pos: number,
   length: number,
-  previous: Uint8Array | undefined,
-): Uint8Array => {
+  previous: number,
+  previousBytes: number,
+): void => {
   if (claimed !== pos) throw new MalformedPage(`element ${i}: key at ${claimed} instead of ${pos}`)
   if (length === 0 || length > KEY_BYTES_MAX) throw new MalformedPage(`element ${i}: key of ${length} bytes`)
   if (pos + length > page.length) throw new MalformedPage(`element ${i}: key goes beyond the page`)
-  const key = page.subarray(pos, pos + length)
-  if (previous !== undefined && compareBytes(previous, key) >= 0) {
+  if (compareKeys(page, previous, previousBytes, page, pos, length) >= 0) {
     throw new MalformedPage(`element ${i}: key is not above the one before`)
   }
-  return key
+}
+
+/** Compares two keys in place. Nearly all are revisions of 17 bytes, for which a native call costs more than this loop. */
+const compareKeys = (
+  a: Uint8Array,
+  aStart: number,
+  aBytes: number,
+  b: Uint8Array,
+  bStart: number,
+  bBytes: number,
+): number => {
+  for (let i = 0; i < aBytes && i < bBytes; i++) {
+    const difference = a[aStart + i]! - b[bStart + i]!
+    if (difference !== 0) return difference
+  }
+  return aBytes - bBytes
 }

@@ -75,7 +75,7 @@ export class BboltReader {
     for await (const _ of BboltBucket.ofRoot(this.#pages).leaves(undefined, undefined, used));
     for (const bucket of this.#buckets.values()) {
       visit?.(Buffer.from(bucket.name, 'latin1'))
-      for await (const { data } of bucket.leaves(undefined, undefined, used)) visit?.(data)
+      for await (const leaf of bucket.leaves(undefined, undefined, used)) visit?.(leaf.data())
     }
     if (freelist === undefined) return
     const page = await this.#pages.read(freelist, this.#pages.readAhead(), used)

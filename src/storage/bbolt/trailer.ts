@@ -36,8 +36,10 @@ export const openSnapshot = async (source: ByteSource, skipCheck = false): Promi
   }
   if (skipCheck) return { database, checksum: 'unchecked' }
   const hash = createHash('sha256')
+  const scratch = Buffer.allocUnsafeSlow(Math.min(BLOCK_BYTES, sizeBytes))
   for (let position = 0; position < sizeBytes; position += BLOCK_BYTES) {
-    hash.update(await database.read(position, BLOCK_BYTES))
+    const length = Math.min(BLOCK_BYTES, sizeBytes - position)
+    hash.update(await source.read(position, length, scratch.subarray(0, length)))
   }
   const trailer = await source.read(sizeBytes, TRAILER_BYTES)
   return { database, checksum: equalBytes(hash.digest(), trailer) ? 'good' : 'wrong' }

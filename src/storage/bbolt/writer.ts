@@ -45,7 +45,7 @@ export async function* writeDatabase(
     const planned = plan.buckets[i]!
     const tree = new TreeWriter(pageBytes, output, 0)
     for await (const rows of bucket.rows()) {
-      for (const row of rows) tree.add(row)
+      tree.addAll(rows)
       if (output.next > planned.endPage) throw new RowsChanged(`bucket ${bucket.name} has more rows than were counted`)
       yield* output.take()
     }
@@ -54,7 +54,7 @@ export async function* writeDatabase(
     headers.push({ key: Buffer.from(bucket.name, 'latin1'), value: header })
   }
   const tree = new TreeWriter(pageBytes, output, BUCKET_FLAG)
-  for (const header of headers) tree.add(header)
+  tree.addAll(headers)
   tree.end(0)
   if (output.next !== highWater) throw new RowsChanged(`${output.next} pages instead of ${highWater}`)
   yield* output.end()
@@ -91,7 +91,11 @@ class TreeWriter implements PageSink {
     this.#shape = new TreeShape(pageBytes, this)
   }
 
-  add(row: LeafRow): void {
+  addAll(rows: readonly LeafRow[]): void {
+    for (const row of rows) this.#add(row)
+  }
+
+  #add(row: LeafRow): void {
     const { key, value } = row
     if (compareBytes(this.#lastKey, key) >= 0) throw new RangeError('keys of a bucket must ascend')
     this.#shape.row(key.length, value.length)
