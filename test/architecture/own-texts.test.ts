@@ -35,6 +35,7 @@ const FOREIGN = Object.values({
     'net/rafthttp/queries.ts',
     'net/rafthttp/stream-reader.ts',
   ],
+  "etcd's JSON gateway": ['api/ui/access-view.ts'],
   '0.11.0, whose words no longer change': ['api/status/journal.ts'],
   'other libraries': ['s3/errors.ts', 'server/config/yaml-dialect.ts', 'storage/leveldb/level-backend.ts'],
 }).flat()
