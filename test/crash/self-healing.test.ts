@@ -8,6 +8,7 @@ import { dirname, join } from 'node:path'
 import t from 'tap'
 import type { ClusterMember } from '../support/cluster.js'
 import { openStoreIn } from '../support/disk-store.js'
+import { insist } from '../support/elections.js'
 import { Ledger } from '../support/ledger.js'
 import type { MemberListResponse } from '../support/messages.js'
 import { delay, waitFor } from '../support/wait.js'
@@ -108,17 +109,34 @@ const healed = (by: ClusterMember): Promise<string[]> =>
     return voters.length === 3 && voters
   })
 
-/** Starts the member with its data from before `pass`, so that it misses entries that it has acknowledged since. */
+const termOf = async (member: ClusterMember): Promise<string> =>
+  (await waitFor(`the status of ${member.name}`, () => member.status())).raftTerm
+
+/**
+ * Starts the member with its data from before `pass`, so that it misses entries that it has acknowledged since, and
+ * resolves when it has exited. Only the leader that got the acknowledgements knows of the loss. After an election the
+ * member just catches up, and the scene is played again.
+ */
 const comeBackWithOldCopy = async (member: ClusterMember, pass: () => Promise<void>): Promise<void> => {
   const copy = `${member.dataDir}.old`
-  await member.terminate()
-  cpSync(member.dataDir, copy, { recursive: true })
-  await member.start()
-  await pass()
-  await member.kill()
-  member.wipe()
-  renameSync(copy, member.dataDir)
-  member.launch()
+  const read = { key: Buffer.from('any') }
+  while (member.running) {
+    await member.terminate()
+    cpSync(member.dataDir, copy, { recursive: true })
+    await member.start()
+    const term = await termOf(member)
+    await pass()
+    // The other two are a quorum. Only this linearizable read shows that the member has the entries too.
+    await insist(member, 'KV/Range', read)
+    await member.kill()
+    member.wipe()
+    renameSync(copy, member.dataDir)
+    member.launch()
+    const hasCaughtUp = async (): Promise<boolean> =>
+      member.isReady && (await member.client.attempt('KV/Range', read, { timeoutMs: 1000 })).ok
+    await waitFor('an exit', async () => (await hasCaughtUp()) || !member.running)
+    if (member.running && (await termOf(member)) === term) throw new Error('the leader has not noticed the loss')
+  }
 }
 
 t.test('heals a flipped bit in each kind of file of a member, and an old copy of its disk', async (t) => {
@@ -193,11 +211,13 @@ t.test(
     const workbench = new Workbench(t)
     const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, flags: FLAGS })
     const [first, second, third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
-    await first.client.call('KV/Put', { key: Buffer.from('a'), value: Buffer.from('right value') })
+    await insist(first, 'KV/Put', { key: Buffer.from('a'), value: Buffer.from('right value') })
     await cluster.hashes()
     // Only the first member compares, and only while it leads.
     for (const odd of [third, first]) {
       const others = cluster.members.filter((member) => member !== odd)
+      // Asked now: if an election makes it the leader, it exits soon after its start.
+      const targetID = await first.id()
       await odd.terminate()
       await exchange(odd, 'right value', 'wrong value')
       await odd.start({ extra: odd === first ? ['--corrupt-check-time=1s'] : [] })
@@ -205,7 +225,6 @@ t.test(
         await first.terminate()
         await first.start({ extra: ['--corrupt-check-time=1s'] })
       }
-      const targetID = await first.id()
       while (odd.running) {
         const moves = others.map(({ client }) =>
           client.attempt('Maintenance/MoveLeader', { targetID }, { timeoutMs: 2000 }),
@@ -218,7 +237,7 @@ t.test(
       await healed(others[0]!)
       t.equal(new Set((await cluster.hashes()).map(({ hash }) => hash)).size, 1)
     }
-    const { alarms } = await second.client.call<{ alarms: object[] }>('Maintenance/Alarm', { action: 'GET' })
+    const { alarms } = await insist<{ alarms: object[] }>(second, 'Maintenance/Alarm', { action: 'GET' })
     t.same(alarms, [])
   },
 )

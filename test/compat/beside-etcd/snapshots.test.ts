@@ -4,6 +4,7 @@
 import { connect, createServer } from 'node:net'
 import t from 'tap'
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
+import { type Lead, insist, underOneLeader } from '../../support/elections.js'
 import { freePort } from '../../support/ports.js'
 import { type ReferenceVersion, missingReference } from '../../support/reference-etcd.js'
 import { HANG_MS, waitFor } from '../../support/wait.js'
@@ -19,12 +20,12 @@ const flagsOf = (version: ReferenceVersion): string[] => [
 ]
 
 const write = async (cluster: Cluster, prefix: string): Promise<void> => {
-  const { client } = cluster.running[0]!
-  const { ID } = await client.call<{ ID: string }>('Lease/LeaseGrant', { TTL: 5000 })
+  const member = cluster.running[0]!
+  const { ID } = await insist<{ ID: string }>(member, 'Lease/LeaseGrant', { TTL: 5000 })
   for (let i = 0; i < WRITES; i++) {
     const value = Buffer.alloc(1 + (i % 7) * 3000, i)
-    await client.call('KV/Put', { key: Buffer.from(`${prefix}/${i % 40}`), value, lease: i % 5 === 0 ? ID : '0' })
-    if (i % 9 === 8) await client.call('KV/DeleteRange', { key: Buffer.from(`${prefix}/${i - 4}`) })
+    await insist(member, 'KV/Put', { key: Buffer.from(`${prefix}/${i % 40}`), value, lease: i % 5 === 0 ? ID : '0' })
+    if (i % 9 === 8) await insist(member, 'KV/DeleteRange', { key: Buffer.from(`${prefix}/${i - 4}`) })
   }
 }
 
@@ -46,13 +47,17 @@ for (const version of VERSIONS) {
     await sameHashes('quorate has the state of etcd')
     t.ok(/applied snapshot/.test(third.log), 'from a snapshot')
 
-    await first.terminate()
-    await write(cluster, 'c')
-    // quorate keeps more of the log in memory than it was told to; a start reads only what follows the last snapshot.
-    await third.kill()
-    await third.start()
-    await cluster.lead(third)
-    await first.start()
+    // After an election, the snapshot could be that of the other etcd.
+    await underOneLeader(async (lead) => {
+      await first.terminate()
+      await write(cluster, 'c')
+      // quorate keeps more of the log in memory than it was told to; a start reads only what follows the last snapshot.
+      await third.kill()
+      await third.start()
+      await lead(cluster, third)
+      await first.start()
+      await cluster.hashes()
+    })
     await sameHashes('etcd has the state of quorate')
     t.ok(/applied snapshot/.test(first.log), 'from a snapshot')
     await first.kill()
@@ -82,14 +87,15 @@ t.test('etcd 3.7 joins a cluster whose log etcd 3.5 created', { skip }, async (t
   t.ok(/applied snapshot/.test(second.log), 'from a snapshot')
 })
 
-t.test('etcd 3.5 needs one snapshot, however long it takes', { skip: missingReference('3.5') }, async (t) => {
+/** Holds back the snapshot for a member of etcd 3.5 while the log grows. Returns the cluster when it has caught up. */
+async function withSlowSnapshot(workbench: Workbench, lead: Lead): Promise<Cluster> {
   const flags = flagsOf('3.5')
-  const cluster = await new Workbench(t).startCluster({ kind: 'reference', version: '3.5', size: 3, flags })
+  const cluster = await workbench.startCluster({ kind: 'reference', version: '3.5', size: 3, flags })
   const [first, , third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
   await third.terminate()
   await first.terminate()
   await first.start({ kind: 'quorate' })
-  await cluster.lead(first)
+  await lead(cluster, first)
   await write(cluster, 'a')
 
   // A relay in front of the peer port holds snapshots back.
@@ -111,7 +117,7 @@ t.test('etcd 3.5 needs one snapshot, however long it takes', { skip: missingRefe
     })
   })
   await new Promise<void>((resolve) => relay.listen(third.address.peer, '127.0.0.1', resolve))
-  t.teardown(() => void relay.close())
+  workbench.own({ close: () => void relay.close() })
   third.launch({ extra: [`--listen-peer-urls=http://127.0.0.1:${port}`] })
   const patient = { timeoutMs: HANG_MS, detail: () => third.log.slice(-3000) }
   await waitFor('a snapshot', () => held!.length > 0, patient)
@@ -123,6 +129,14 @@ t.test('etcd 3.5 needs one snapshot, however long it takes', { skip: missingRefe
   for (const pass of held.splice(0)) pass()
   held = undefined
   await third.ready()
+  await cluster.hashes()
+  return cluster
+}
+
+t.test('etcd 3.5 needs one snapshot, however long it takes', { skip: missingReference('3.5') }, async (t) => {
+  const workbench = new Workbench(t)
+  // Each new leader sends a snapshot of its own.
+  const cluster = await underOneLeader((lead) => withSlowSnapshot(workbench, lead))
   t.equal(new Set((await cluster.hashes()).map(({ hash }) => hash)).size, 1, 'equal hashes')
-  t.equal(third.log.match(/received and saved database snapshot/g)?.length, 1)
+  t.equal(cluster.member('m3').log.match(/received and saved database snapshot/g)?.length, 1)
 })

@@ -6,6 +6,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { insist } from '../../support/elections.js'
 import { missingReference } from '../../support/reference-etcd.js'
 import { mustFindTool, repositoryRoot } from '../../support/repository.js'
 import type { ServerKind } from '../../support/server.js'
@@ -32,6 +33,10 @@ const LEFT_OUT: Readonly<Record<string, readonly string[]>> = {
 }
 /** Lines with fields that come from another file, which only a running cluster shows. */
 const ASSEMBLED = ['starting an etcd server']
+
+/** Errors of a repeated command whose first attempt was applied, although an election has cost its response. */
+const DONE_BEFORE =
+  /has been compacted|member not found|already exists|user name is empty|authentication is not enabled/
 
 /** Returns the fields that `own` lacks of the nearest of etcd's forms. */
 const lacking = (message: string, own: readonly string[], forms: readonly (readonly string[])[]): string[] =>
@@ -64,20 +69,23 @@ async function linesOf(workbench: Workbench, kind: ServerKind): Promise<Map<stri
   flags.push('--warning-apply-duration=1ns', '--warning-unary-request-duration=1ns', '--strict-reconfig-check=false')
   flags.push('--feature-gates=InitialCorruptCheck=true', '--corrupt-check-time=1s')
   const cluster = await workbench.startCluster({ kind, version: '3.7', size: 3, flags })
-  const leader = await cluster.leader()
-  const [away, other] = cluster.members.filter((member) => member !== leader)
-  const ctl = (...args: string[]) =>
-    waitFor(args.join(' '), async () => {
-      const given = [`--endpoints=${leader.clientUrl}`, '--command-timeout=60s', ...args]
+  const first = await cluster.leader()
+  const [away, other] = cluster.members.filter((member) => member !== first)
+  const ctl = (...args: string[]) => {
+    let attempts = 0
+    return waitFor(args.join(' '), async () => {
+      const given = [`--endpoints=${first.clientUrl}`, '--command-timeout=60s', ...args]
       const child = workbench.spawn(mustFindTool('etcdctl', '3.7'), given)
-      return (await child.exited).code === 0
+      return (await child.exited).code === 0 || (attempts++ > 0 && DONE_BEFORE.test(child.stderr))
     })
+  }
   await away!.terminate()
   const logs = [away!.log]
-  for (let i = 0; i < 40; i++) await leader.client.attempt('KV/Put', { key: Buffer.from('k') })
-  await waitForLog(leader, 'saved snapshot to disk')
+  for (let i = 0; i < 40; i++) await insist(first, 'KV/Put', { key: Buffer.from('k') })
+  // An election may come at any time, so either must have cut its log, and any member may run the check.
+  for (const member of [first, other!]) await waitForLog(member, 'saved snapshot to disk')
   await away!.start()
-  await waitForLog(leader, 'finished peer corruption check')
+  await waitFor('a check', () => cluster.members.some(({ log }) => log.includes('finished peer corruption check')))
   await ctl('compact', '5', '--physical')
   await ctl('defrag')
   await ctl('snapshot', 'save', join(workbench.directory(), 'db'))
@@ -89,7 +97,7 @@ async function linesOf(workbench: Workbench, kind: ServerKind): Promise<Map<stri
   await ctl('user', 'grant-role', 'root', 'root')
   await ctl('auth', 'enable')
   await ctl('--user=root:x', 'auth', 'disable')
-  for (const member of [leader, other!, away!]) await member.terminate()
+  for (const member of [first, other!, away!]) await member.terminate()
   const lines = new Map<string, string[][]>()
   for (const text of [...logs, ...cluster.members.map(({ log }) => log)].join('\n').match(/^\{.*\}$/gm)!) {
     const { msg, ...fields } = JSON.parse(text) as Record<string, unknown>
