@@ -74,8 +74,10 @@ const COMPOSITE = {
   qemu: missingEmulator,
   /** Boots systemd in a container. */
   'debian machine': missingMachine,
-  /** Runs docker-compose.yml. */
   'container engine': missingEngine,
+  /** Runs docker-compose.yml. */
+  compose: () =>
+    findCompose() === undefined ? 'Compose 2 is missing (scripts/install/kubernetes.sh gets it)' : undefined,
   /** etcd's alert rules and dashboard. */
   mixin: () =>
     existsSync(join(referenceRoot, 'mixin'))
@@ -126,6 +128,14 @@ export function missingTool(need) {
     return `${name} ${version} is missing (scripts/install/reference-etcd.sh gets it)`
   const how = SCRIPTS[name] === undefined ? `apt-get install ${PACKAGES[name] ?? name}` : `${SCRIPTS[name]} gets it`
   return `${name} is missing (${how})`
+}
+
+/** Returns the command of Compose, or undefined. Compose 1 does not count: it lacks `--wait`, which the manual uses. */
+export function findCompose() {
+  return [['docker', 'compose'], [findTool('docker-compose') ?? 'docker-compose']].find(([program, ...args]) => {
+    const { stdout } = spawnSync(program, [...args, 'version', '--short'], { encoding: 'utf8', timeout: 20_000 })
+    return Number(/\d+/.exec(stdout ?? '')?.[0]) >= 2
+  })
 }
 
 const works = (program, args, options) =>
@@ -208,8 +218,6 @@ function missingMachine() {
 /** Tests use the engine that `docker` reaches. Without one, or with QUORATE_OWN_ENGINE=1, root starts one for them. */
 function missingEngine() {
   if (!works('docker', ['--version'])) return 'docker is missing (apt-get install docker.io)'
-  if (!works('docker', ['compose', 'version']) && !works('docker-compose', ['version']))
-    return 'docker compose is missing (apt-get install docker-compose)'
   if (process.env.QUORATE_OWN_ENGINE !== '1' && works('docker', ['version'])) return undefined
   if (!works('dockerd', ['--version'])) return 'dockerd is missing (apt-get install docker.io)'
   return process.getuid?.() === 0 ? undefined : 'only root can start a container engine'

@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# Installs conda-forge's builds of Kubernetes programs, and of object stores, into .reference/:
+# Installs conda-forge's builds of Kubernetes programs, object stores and Compose into .reference/:
 #   kube-apiserver, kube-controller-manager, kubectl   a control plane without nodes
 #   helm             for the chart in deploy/helm
 #   weed             SeaweedFS, for backups and the witness
 #   weed-4.09        a release of it that lets two conditional writes both succeed
 #   minio, rclone    for the witness: a store that honours conditional writes, and one that ignores them
+#   docker-compose   Compose 2; Debian 12 has only Compose 1, which lacks --wait
 #   kubernetes-node  for scripts/kubernetes-node: kubeadm, kubelet and the others, 600 MB
 #   scripts/install/kubernetes.sh [NAME]...      default: all
 # Needs micromamba. Exits at the first failure and prints the reason; suites that need the tool are then skipped.
@@ -29,7 +30,8 @@ fetch() {
   mkdir -p "$root" && mv "$work/$name" "$root/$name"
 }
 
-[ $# -gt 0 ] || set -- kube-apiserver kube-controller-manager kubectl helm weed weed-4.09 minio rclone kubernetes-node
+[ $# -gt 0 ] ||
+  set -- kube-apiserver kube-controller-manager kubectl helm weed weed-4.09 minio rclone docker-compose kubernetes-node
 for tool in "$@"; do
   case $tool in
     kube-apiserver | kube-controller-manager) fetch "$tool" kubernetes-server=1.34.3 "$tool" ;;
@@ -41,6 +43,7 @@ for tool in "$@"; do
       ln -sf weed "$root/$tool/$tool" ;;
     minio) fetch "$tool" minio-server=2025.01.20.14.49.07 minio ;;
     rclone) fetch "$tool" rclone=1.73.3 rclone ;;
+    docker-compose) fetch "$tool" docker-compose=2.40.1 docker-compose ;;
     kubernetes-node)
       fetch "$tool" "kubernetes=1.34.3 coredns=1.8.4" \
         kubeadm kubelet kubectl kube-apiserver kube-controller-manager kube-scheduler kube-proxy coredns ;;

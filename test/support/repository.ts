@@ -6,6 +6,7 @@ export const repositoryRoot = join(import.meta.dirname, '../../..')
 
 interface Tools {
   findTool(name: string, version?: string): string | undefined
+  findCompose(): readonly string[] | undefined
   missingTool(need: string): string | undefined
 }
 
@@ -14,7 +15,7 @@ interface Tools {
  * by default 3.7.
  * @public
  */
-export const { findTool, missingTool } = (await import(
+export const { findTool, findCompose, missingTool } = (await import(
   pathToFileURL(join(repositoryRoot, 'scripts/tools.mjs')).href
 )) as unknown as Tools
 

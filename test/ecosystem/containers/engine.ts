@@ -5,7 +5,7 @@ import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Child, cleanEnvironment, type Exit } from '../../support/child.js'
-import { repositoryRoot } from '../../support/repository.js'
+import { findCompose, repositoryRoot } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'
 import type { Workbench } from '../../support/workbench.js'
 
@@ -33,7 +33,7 @@ export class Engine {
   readonly isOwn: boolean
   /** Environment for programs that use the engine. */
   readonly env: Record<string, string>
-  #compose: readonly string[] = []
+  readonly #compose = findCompose() ?? ['docker', 'compose']
 
   private constructor(isOwn: boolean, env: Record<string, string>) {
     this.isOwn = isOwn
@@ -44,10 +44,7 @@ export class Engine {
   static async open(workbench: Workbench): Promise<Engine> {
     const reached = new Engine(false, cleanEnvironment())
     const isUsable = process.env['QUORATE_OWN_ENGINE'] !== '1' && (await reached.run('docker', 'version')).code === 0
-    const engine = isUsable ? reached : await Engine.#start(workbench)
-    const plugin = await engine.run('docker', 'compose', 'version')
-    engine.#compose = plugin.code === 0 ? ['docker', 'compose'] : ['docker-compose']
-    return engine
+    return isUsable ? reached : Engine.#start(workbench)
   }
 
   static async #start(workbench: Workbench): Promise<Engine> {
@@ -64,7 +61,8 @@ export class Engine {
         unmountBelow(directory)
       },
     })
-    const engine = new Engine(true, { ...cleanEnvironment(), DOCKER_HOST: socket })
+    // Without the plugin buildx, `docker build` has only the classic builder. Compose must use it too, to share its cache.
+    const engine = new Engine(true, { ...cleanEnvironment(), DOCKER_HOST: socket, DOCKER_BUILDKIT: '0' })
     const answers = async (): Promise<boolean> => !daemon.running || (await engine.run('docker', 'version')).code === 0
     await waitFor('response of dockerd', answers, {
       timeoutMs: START_TIMEOUT_MS,

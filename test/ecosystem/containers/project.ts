@@ -71,25 +71,18 @@ export class Project {
     const files = this.#files.map((word) => `'${word}'`).join(' ')
     // The engine started here has no default network, and builds with that of this machine.
     const [run, build] = this.#engine.isOwn ? [`--network ${this.lone}`, '--network host'] : ['', '']
-    const own = this.#withOwnNames(text)
-    // Compose 1 cannot wait.
-    const starting = `docker ps --quiet --filter label=com.docker.compose.project=${this.#name} --filter health=starting`
-    const waiting = `while [ -n "$$(${starting})" ]; do sleep 0.3; done`
     const script = `set -eu
 docker() {
   local command=$1
   shift
   case $command in
-    compose)
-      # Compose 1 demands a terminal.
-      case $1 in exec | run) [ "$2" = -T ] || set -- "$1" -T "\${@:2}" ;; esac
-      command ${this.#engine.composeCommand} --project-name ${this.#name} ${files} "$@" ;;
+    compose) command ${this.#engine.composeCommand} --project-name ${this.#name} ${files} "$@" ;;
     run) command docker run ${run} "$@" ;;
     build) command docker build ${build} "\${@:1:$#-1}" '${repositoryRoot}' ;;
     *) command docker "$command" "$@" ;;
   esac
 }
-${this.#engine.composeCommand === 'docker compose' ? own : own.replace(/^(.*) --wait(.*)$/gm, `$1$2\n${waiting}`)}`
+${this.#withOwnNames(text)}`
     const path = `${dirname(mustFindTool('etcdctl'))}${delimiter}${process.env['PATH'] ?? ''}`
     const env = { ...this.#engine.env, ...this.#variables, PATH: path }
     const child = new Child('bash', ['-c', script], { cwd: directory, env })

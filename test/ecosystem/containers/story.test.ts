@@ -1,7 +1,7 @@
 // The image and docker-compose.yml with a real engine, as one story: each step continues from the one before.
 //
 // Runs: nightly, long
-// Needs: container engine, etcdctl
+// Needs: container engine, compose, etcdctl
 import { chownSync, mkdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
