@@ -23,6 +23,8 @@ x-environment: &environment
   ETCD_INITIAL_CLUSTER_TOKEN: ${CLUSTER_TOKEN:-compose}
   # "join" for a member that joins with an empty volume. Members with data do not look at it.
   ETCD_INITIAL_CLUSTER_STATE: ${CLUSTER_STATE:-new}
+  # Older revisions are discarded, or they would fill the quota. 0 keeps all.
+  ETCD_AUTO_COMPACTION_RETENTION: ${COMPACTION_RETENTION:-1h}
   # Taken from the shell, for one member's start (docs/operating/lost-majority.md). Never export them or put them in .env.
   ETCD_QUORATE_FORCE_ONCE:
   ETCD_QUORATE_ACCEPT_LOSS:

@@ -454,3 +454,27 @@ t.test('etcd and etcdctl accept new and renewed certificates', { skip: missing('
   await pki.must('renew --ca --new-keys')
   await putEverywhere()
 })
+
+t.test('a new cluster keeps an hour of history, and an added member does as the others do', async (t) => {
+  const sharedOf = (pki: Pki, name: string): string[] =>
+    pki.read(`${name}/etcd.env`).match(/^.*(COMPACT|QUOTA).*/gm) ?? []
+  for (const name of ['m1', 'm2', 'm3']) t.same(sharedOf(made, name), ['ETCD_AUTO_COMPACTION_RETENTION=1h'])
+  const edited = [
+    'ETCD_AUTO_COMPACTION_MODE=revision',
+    'ETCD_AUTO_COMPACTION_RETENTION=9',
+    'ETCD_QUOTA_BACKEND_BYTES=8',
+  ]
+  // Release 0.11.0 wrote none of them.
+  for (const lines of [[], edited]) {
+    const pki = made.copy()
+    for (const file of ['cluster.env', 'm1/etcd.env', 'm2/etcd.env', 'm3/etcd.env']) {
+      const own = file === 'cluster.env' ? '' : lines.map((line) => `${line}\n`).join('')
+      writeFileSync(pki.at(file), pki.read(file).replace(/^.*COMPACTION.*\n/m, own))
+    }
+    await pki.must('create m4=10.0.0.4')
+    for (const name of ['m1', 'm4']) t.same(sharedOf(pki, name), lines)
+    removeMembers(pki, 'm1', 'm2', 'm3', 'm4')
+    await pki.must(`create ${ALL}`)
+    t.same(sharedOf(pki, 'm1'), lines, 'also without the directories of the others')
+  }
+})

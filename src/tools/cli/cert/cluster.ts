@@ -20,10 +20,12 @@ import type { CertCommandOutput } from './cert-command-output.js'
 import {
   SETTINGS_FILE,
   MemberEnvFile,
+  type Variables,
   peerUrlOf,
   formatInitialCluster,
   settingsText,
   urlVariables,
+  variablesText,
 } from './member-env-file.js'
 
 const TOKEN_FILE = 'cluster.env'
@@ -32,6 +34,8 @@ const LIST = 'INITIAL_CLUSTER'
 const STATE = 'INITIAL_CLUSTER_STATE'
 const EXPECT = 'QUORATE_EXPECT'
 const PEER_URL = 'INITIAL_ADVERTISE_PEER_URLS'
+/** Variables that an added member takes over from the others. */
+const SHARED = ['AUTO_COMPACTION_MODE', 'AUTO_COMPACTION_RETENTION', 'QUOTA_BACKEND_BYTES']
 
 /** Peer URLs by the name of their member. */
 type Peers = ReadonlyMap<string, string>
@@ -107,7 +111,7 @@ export class ClusterEnvFiles {
       this.#changes.directory(join(this.#path, member.name), 0o755)
       return new MemberEnvFile(
         join(this.#path, member.name, SETTINGS_FILE),
-        settingsText(member, { ...cluster, token }),
+        settingsText(member, { ...cluster, token, shared: this.#shared() }),
       )
     })
     this.#completeLists([...known, ...created], peers, listed)
@@ -175,11 +179,23 @@ export class ClusterEnvFiles {
     return token
   }
 
+  /**
+   * Returns the shared variables. Only a new cluster gets a compaction: an existing one would lose history whenever the
+   * added member leads, and a member that has the flag too refuses to start.
+   */
+  #shared(): Variables {
+    const members = [...this.#known]
+    const [, voter] = members.find((member) => !isReplica(member)) ?? members[0] ?? []
+    const source = voter ?? readSettings(join(this.#path, TOKEN_FILE))
+    return source === undefined ? { AUTO_COMPACTION_RETENTION: '1h' } : sharedIn(source)
+  }
+
   #record(token: string): void {
     const path = join(this.#path, TOKEN_FILE)
-    const recorded = readSettings(path)
-    if (recorded?.get(TOKEN) === token) return
-    const text = `# Members get this token if no other member has a directory here.\nETCD_${TOKEN}=${token}\n`
+    const [recorded, shared] = [readSettings(path), this.#shared()]
+    if (recorded?.get(TOKEN) === token && variablesText(sharedIn(recorded)) === variablesText(shared)) return
+    const variables = variablesText({ [TOKEN]: token, ...shared })
+    const text = `# Members get these settings if no other member has a directory here.\n${variables}`
     this.#changes.file(recorded === undefined ? 'create' : 'replace', path, text)
   }
 
@@ -218,6 +234,14 @@ export class ClusterEnvFiles {
 const isReplica = ([name, settings]: readonly [string, MemberEnvFile]): boolean =>
   /^(?:1|t|true)$/i.test(settings.get('QUORATE_LEARNER_READS') ?? '') ||
   (settings.get(LIST) !== undefined && settings.peers.every(([listed]) => listed !== name))
+
+const sharedIn = (settings: MemberEnvFile): Variables =>
+  Object.fromEntries(
+    SHARED.flatMap((variable) => {
+      const value = settings.get(variable)
+      return value === undefined ? [] : [[variable, value]]
+    }),
+  )
 
 function readSettings(path: string): MemberEnvFile | undefined {
   const text = readText(path)

@@ -2,7 +2,7 @@
 //
 //   ca.crt ca.key                         the CA; ca.crt may hold further certificates, such as its root
 //   ca.new/ca.crt ca.key                  during a rotation, what replaces these two at its end
-//   cluster.env                           the cluster token, for the time when no member has a directory
+//   cluster.env                           the cluster's settings, for the time when no member has a directory
 //   CLIENT.crt CLIENT.key                 one pair for each client
 //   MEMBER/ca.crt etcd.env
 //   MEMBER/server.crt server.key peer.crt peer.key

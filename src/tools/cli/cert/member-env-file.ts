@@ -18,11 +18,20 @@ const HOME = '/etc/quorate'
 const CLIENT_PORT = 2379
 const PEER_PORT = 2380
 
+export type Variables = Readonly<Record<string, string>>
+
+export const variablesText = (variables: Variables): string =>
+  Object.entries(variables)
+    .map(([variable, value]) => `ETCD_${variable}=${value}\n`)
+    .join('')
+
 interface ClusterSettings {
   /** Peer URLs by the name of their member. */
   readonly peers: ReadonlyMap<string, string>
   readonly token: string
   readonly state: 'auto' | 'join'
+  /** Variables that all members must have alike, without their prefix. */
+  readonly shared: Variables
 }
 
 const urlOf = (host: string, port: number): string => `https://${joinHostPort(host, port)}`
@@ -46,7 +55,8 @@ export function urlVariables(hosts: MemberArgument['hosts']) {
   }
 }
 
-export function settingsText({ name, hosts }: MemberArgument, { peers, token, state }: ClusterSettings): string {
+export function settingsText({ name, hosts }: MemberArgument, cluster: ClusterSettings): string {
+  const { peers, token, state, shared } = cluster
   const variables = {
     NAME: name,
     INITIAL_CLUSTER: formatInitialCluster(peers),
@@ -62,9 +72,9 @@ export function settingsText({ name, hosts }: MemberArgument, { peers, token, st
     PEER_TRUSTED_CA_FILE: `${HOME}/ca.crt`,
     PEER_CLIENT_CERT_AUTH: 'true',
     PEER_CERT_ALLOWED_CN: PEER_COMMON_NAME,
+    ...shared,
   }
-  const lines = Object.entries(variables).map(([variable, value]) => `ETCD_${variable}=${value}\n`)
-  return `# Copy the files of this directory to ${HOME} on ${name}. Override settings in /etc/default/etcd.\n${lines.join('')}`
+  return `# Copy the files of this directory to ${HOME} on ${name}. Override settings in /etc/default/etcd.\n${variablesText(variables)}`
 }
 
 /**

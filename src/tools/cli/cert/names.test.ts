@@ -69,7 +69,12 @@ t.test('any word is refused, or gives settings that a member and a later run can
       continue
     }
     const peerUrl = peerUrlOf(member)
-    const settings = settingsText(member, { peers: new Map([[member.name, peerUrl]]), token: 't', state: 'auto' })
+    const settings = settingsText(member, {
+      peers: new Map([[member.name, peerUrl]]),
+      token: 't',
+      state: 'auto',
+      shared: {},
+    })
     const isSound = (line: string): boolean => {
       const [, variable = '', value = ''] = /^ETCD_(\w+)=([\w.,:/=@[\]-]+)$/.exec(line) ?? []
       if (variable.endsWith('_URLS')) return parseUrlList(value, false).ok
