@@ -13,6 +13,7 @@ import { findMembers, openDataDir, serveWhileWaiting } from './wiring/bootstrap.
 import { CertificateExpiry } from './ports/certificate-expiry.js'
 import { ClusterChoice } from './wiring/cluster-choice.js'
 import { serveClients } from './wiring/clients.js'
+import { compactionText } from './disk/compaction-report.js'
 import type { ServerEnvironment } from './environment.js'
 import { rootPasswordReader } from './auth/password-file.js'
 import { LoggedEventHistory } from './event-history.js'
@@ -21,7 +22,7 @@ import { openLogin } from './auth/login.js'
 import { MemberWiring, type Promotion } from './wiring/member.js'
 import { reportBudget } from './wiring/memory.js'
 import { httpAccessOptions, memberHealth, startingHealth } from './ports/endpoints.js'
-import { openPorts, serveHttp } from './ports/ports.js'
+import { type Ports, openPorts, serveHttp } from './ports/ports.js'
 import { Resources } from './resources.js'
 import { StartFailed } from './start-failed.js'
 import { StartReport } from './start-report.js'
@@ -43,6 +44,7 @@ export class Server {
   #opening: Promise<void> | undefined
   #closing: Promise<void> | undefined
   readonly #expiry = new CertificateExpiry()
+  #peerTrust: Ports['peerTrust'] = []
   #wiring: MemberWiring | undefined
   /** Set once the server serves clients. */
   #serving: { readonly channel: LocalChannel; readonly config: ServerConfig; readonly health: HealthSource } | undefined
@@ -90,6 +92,7 @@ export class Server {
     const dataDir = await openDataDir(given, { ...this.#env, signal }, { indexes, onProgress, openCatalogue })
     const env = { ...this.#env, signal, fs: dataDir.fs }
     const ports = await openPorts(given, env, report, resources, this.#expiry)
+    this.#peerTrust = ports.peerTrust
     const monitoring = this.#monitoring()
     serveHttp(ports.metrics, createMetricsHandler(monitoring, httpAccessOptions(given, env)), given, env)
     const early = { env, dataDir, ports, report, eventHistory, indexes, monitoring, resources }
@@ -210,10 +213,17 @@ export class Server {
       ...wiring?.links,
       ...this.#expiry.page(),
       ...(wiring && { backup: wiring.backups.state }),
+      // Only leaders compact, so a read replica rightly lacks the setting.
+      ...(wiring?.member.isReadReplica === false && { autoCompaction: compactionText(this.#config) }),
       peerUrls: urlTexts(this.#config.advertisePeerUrls),
     }
     const facts = { ...page, sizeBytes: wiring?.member.state.store.allocatedBytes, quotaBytes }
-    return { ...page, problems: [...problemsFrom(facts, this.#env.clock.wallMs()), ...(wiring?.problems ?? [])] }
+    const problems = [
+      ...problemsFrom(facts, this.#env.clock.wallMs()),
+      ...this.#peerTrust.flatMap((trust) => trust.problems),
+      ...(wiring?.problems ?? []),
+    ]
+    return { ...page, problems }
   }
 
   /**

@@ -1,10 +1,10 @@
 // Runs the lines of docs/operating/security.md that change the certificates of three machines: a corrected address, a
-// further host name, and the rounds of a new CA under load.
+// further host name, and the rounds of a new CA under load. Then replaces one, as docs/operating/cluster.md says.
 import { readFileSync } from 'node:fs'
 import t, { type Test } from 'tap'
 import { Workbench } from '../support/workbench.js'
 import { example } from './examples.js'
-import { HEALTHY, Machine, missingMachines } from './machine.js'
+import { HEALTHY, Machine, changeable, missingMachines } from './machine.js'
 import { installServices } from './services.js'
 
 const unit = example('docs/operating/hosts.md', 'useradd')
@@ -12,6 +12,7 @@ const create = example('docs/operating/hosts.md', 'quorate cert create m1=10.0.0
 const start = example('docs/operating/hosts.md', 'systemctl enable')
 const connect = example('docs/operating/hosts.md', 'export ETCDCTL_ENDPOINTS=')
 const addHost = example('docs/operating/security.md', 'quorate cert create m1=10.0.0.1,')
+const replace = example('docs/operating/cluster.md', 'etcdctl member remove')
 const rounds = [
   example('docs/operating/security.md', 'quorate cert rotate 1'),
   example('docs/operating/security.md', 'quorate cert rotate 2'),
@@ -19,6 +20,7 @@ const rounds = [
 ]
 
 const ADDRESSES = ['10.0.0.1', '10.0.0.2', '10.0.0.3']
+const EVERY_ADDRESS = [...ADDRESSES, '10.0.0.4']
 const [, COPY = ''] = create.split('\n')
 const EXPORTS = connect.replace(/^etcdctl.*\n/m, '')
 /** A starved machine must not cost a client its request by an election. */
@@ -51,18 +53,20 @@ const EXERCISE = `exercise() {
 
 t.test('certificates change', { skip: missingMachines('etcdctl', 'curl', 'useradd') }, async (t) => {
   const workbench = new Workbench(t)
-  const machines = await Machine.startNetwork(workbench, ADDRESSES)
-  const [m1, , m3] = machines as [Machine, Machine, Machine]
-  // All machines see this directory, which has the /etc/quorate of each under its address.
+  const all = await Machine.startNetwork(workbench, EVERY_ADDRESS)
+  const [m1, m2, m3, m4] = all as [Machine, Machine, Machine, Machine]
+  const machines = [m1, m2, m3]
+  // All machines see this directory, which has the /etc/quorate and /etc/default of each under its address.
   const shared = workbench.directory()
-  const deliver = `deliver() { local target=\${!#}; target=\${target#root@}; cp "\${@:1:$#-1}" ${shared}/\${target%%:*}/; }`
+  const deliver = `deliver() { [ "$1" != -3 ] || shift; set -- "\${@/#root@/${shared}/}"; cp "\${@/:/}"; }`
   const admin = (lines: string): Promise<string> => m1.run(`${deliver}\nscp() { deliver "$@"; }\n${lines}`)
-  for (const [i, machine] of machines.entries()) {
+  for (const [i, machine] of all.entries()) {
     await installServices(machine)
-    const own = `${shared}/${ADDRESSES[i]}`
-    await machine.run(`ln -sf quorate /usr/local/bin/etcd\n${unit}mkdir ${own}\nmount --bind ${own} /etc/quorate`)
-    machine.write('/etc/default/etcd', STEADY)
+    const own = `${shared}/${EVERY_ADDRESS[i]}`
+    await machine.run(`ln -sf quorate /usr/local/bin/etcd
+${unit}for path in /etc/quorate /etc/default; do mkdir -p ${own}$path; mount --bind ${own}$path $path; done`)
   }
+  for (const machine of machines) machine.write('/etc/default/etcd', `${STEADY}ETCD_QUOTA_BACKEND_BYTES=${2 ** 33}\n`)
   const stops = new Map<Machine, () => Promise<unknown>>()
   const restart = async (machine: Machine, between = ':'): Promise<void> => {
     await stops.get(machine)?.()
@@ -110,5 +114,19 @@ t.test('certificates change', { skip: missingMachines('etcdctl', 'curl', 'userad
     t.same([await statusWith('pki', 'pki'), await statusWith('pki', 'old')], ['200', '000'], 'the old CA is out')
     await restart(m3)
     t.equal((await members()).length, 3, 'members accept each other on new links')
+  })
+
+  await step('a machine that replaces a dead one gets its settings', async (t) => {
+    await admin(EXPORTS + changeable('https://10.0.0.1:2380'))
+    await stops.get(m3)!()
+    await admin(EXPORTS + replace)
+    await restart(m4)
+    // The endpoints still have the dead machine.
+    const isWhole = `quorate status >status && grep -Eq '^  m4 +(voter|leader) ' status`
+    const status = await admin(
+      `${EXPORTS}export ETCDCTL_DIAL_TIMEOUT=5s\nuntil ${isWhole}; do sleep 1; done\ncat status`,
+    )
+    t.same(status.match(/(?<=^ {2})m\d(?= .* of 8 GiB )/gm), ['m1', 'm2', 'm4'])
+    t.match(status, /^Problems\n {2}https:\/\/10\.0\.0\.3:2379 does not respond.*\n.*see .*\n\n/m, 'the only problem')
   })
 })

@@ -35,7 +35,7 @@ export function parseJournal(value: unknown, clean: (text: string) => string = S
       detour: stringIn(detour),
     }
   }
-  const { name, id, steps, waits, links, heldVersion, members, hasLeader, build } = recordOf(value)
+  const { name, id, steps, waits, links, heldVersion, members, hasLeader, build, autoCompaction } = recordOf(value)
   const { version, commit } = recordOf(build)
   const { certificates, unreadableCrls, leaderPriority, originMismatches, peerUrls, clusterId } = recordOf(value)
   return {
@@ -77,6 +77,7 @@ export function parseJournal(value: unknown, clean: (text: string) => string = S
     ...(Array.isArray(peerUrls) && { peerUrls: stringsIn(peerUrls) }),
     ...(Array.isArray(members) && { members: listOf(members).map(memberOf) }),
     ...(typeof hasLeader === 'boolean' && { hasLeader }),
+    ...(typeof autoCompaction === 'string' && { autoCompaction: stringIn(autoCompaction) }),
     ...(typeof leaderPriority === 'number' && { leaderPriority }),
     ...(stringIn(version) !== '' && { build: { version: stringIn(version), commit: stringIn(commit) } }),
   }

@@ -22,8 +22,10 @@ export interface MemberProblem {
 export const PROBLEMS = {
   'certificate-expiring': ['A certificate expires soon', 'security.md#replace-certificates'],
   'certificate-expired': ['A certificate has expired', 'security.md#replace-certificates'],
+  'certificate-distrusted': ["A CA file distrusts its member's certificate", 'security.md#change-the-ca'],
   'crl-unreadable': ['A revocation list cannot be read', 'security.md#revoke-certificates'],
   'quota-low': ['The DB size is near its quota', 'space.md#out-of-space'],
+  'compaction-off': ['History fills the store', 'space.md#compaction'],
   'disk-low': ['A disk is nearly full', 'space.md#out-of-space'],
   'missing-files': ['Files for the next start are missing', 'space.md#missing-files'],
   'no-space': ['Writes are refused for lack of space', 'space.md#out-of-space'],
@@ -40,6 +42,8 @@ export const PROBLEMS = {
   'backup-failing': ['The backup fails', 'backup.md#monitor-the-archiver'],
   'backup-unencrypted': ['The backup is not encrypted', 'encryption.md#archives'],
   'backup-behind': ['The backup lags', 'backup.md#monitor-the-archiver'],
+  'settings-differ': ['Members have different settings', 'hosts.md#change-settings'],
+  'endpoint-unknown': ['An endpoint belongs to no member', 'cluster.md#replace-a-machine'],
 } as const
 
 export function memberProblem(name: keyof typeof PROBLEMS, text: string): MemberProblem {

@@ -481,6 +481,14 @@ export class Store implements WatchSource {
     return EMPTY_IN_USE_BYTES + wholePages(this.#state.log.rowBytes - this.#state.log.deadBytes)
   }
 
+  /** Estimated part of `inUseBytes` that a compaction at the newest revision would free. */
+  get historyBytes(): number {
+    const { index, log } = this.#state
+    // A put has the framing of a tombstone.
+    const liveBytes = index.records.liveBytes + index.records.liveCount * TOMBSTONE_BYTES
+    return Math.max(0, log.rowBytes - log.deadBytes - liveBytes)
+  }
+
   /** `inUseBytes` plus the size of compacted revisions whose chunks have not been rewritten yet. */
   get storedBytes(): number {
     return EMPTY_IN_USE_BYTES + wholePages(this.#state.log.rowBytes)

@@ -27,7 +27,7 @@ const STAGE_STARTS = [0, 0.8, 1, 1.05]
 const HYSTERESIS = 0.98
 
 /** Kubernetes' API server writes a revision to this key before each compaction, and does not compact if that fails. */
-const COMPACTOR_KEY = 'compact_rev_key'
+export const COMPACTOR_KEY = 'compact_rev_key'
 const COMPACTOR_VALUE_BYTES_MAX = 20
 /** Puts of `COMPACTOR_KEY` that a full index accepts between two checks. An API server makes one in five minutes. */
 const COMPACTOR_PUTS_MAX = 4

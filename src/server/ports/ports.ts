@@ -22,6 +22,7 @@ import { ClientHttpDispatcher } from './client-http-dispatcher.js'
 import { connectionsMaxOf } from './connections-max.js'
 import type { ServerEnvironment } from '../environment.js'
 import { GRPC_OVERHEAD_BYTES } from '../memory/memory-budget.js'
+import { PEER_TRUST_CHECK_MS, type PeerTrust } from './peer-trust.js'
 import type { Resources } from '../resources.js'
 import type { StartReport } from '../start-report.js'
 import { openClientTls, openPeerTls } from './tls.js'
@@ -39,6 +40,7 @@ export interface Ports {
   readonly metrics: ServicePort
   /** TLS for connections to other members. */
   readonly dial: PeerDialTls
+  readonly peerTrust: readonly PeerTrust[]
 }
 
 export async function openPorts(
@@ -87,6 +89,12 @@ export async function openPorts(
   }
   report.configuring('peer')
   const peerTls = await openPeerTls(config, { clock, logger, expiry })
+  for (const trust of peerTls.trust) {
+    trust.check()
+    // Otherwise only a connection would read the files, and a member without one would not notice the change.
+    const timer = clock.every(PEER_TRUST_CHECK_MS, () => trust.check())
+    resources.defer(() => timer.cancel())
+  }
   const peer = await bind('peer', config.listenPeerUrls, peerTls.listen)
   report.configuring('client')
   const clientTls = await openClientTls(config, { clock, logger, expiry })
@@ -98,6 +106,7 @@ export async function openPorts(
     // Registered last, so that it closes first. Otherwise the closing ports would wait for the requests that it has
     // queued.
     dispatcher: resources.use(new ClientHttpDispatcher(env.clock)),
+    peerTrust: peerTls.trust,
     dial: withOpenConnections(peerTls.dial, { revoked: peerTls.listen?.revoked, clock, logger }),
   }
 }

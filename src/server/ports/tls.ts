@@ -16,6 +16,7 @@ import {
   tlsFiles,
 } from '../../net/index.js'
 import { type CertificateExpiry, warnOfInvalidCertificates } from './certificate-expiry.js'
+import { PeerTrust } from './peer-trust.js'
 import type { ServerEnvironment } from '../environment.js'
 import { StartFailed } from '../start-failed.js'
 
@@ -26,6 +27,8 @@ export interface PeerTls {
   readonly listen: TlsSettings | undefined
   /** TLS for the https URLs of other members. */
   readonly dial: PeerDialTls
+  /** One check for each certificate that the member presents to others. */
+  readonly trust: readonly PeerTrust[]
 }
 
 export interface ClientPortTls {
@@ -57,7 +60,8 @@ export async function openPeerTls(config: ServerConfig, parts: TlsParts): Promis
     const used = openFiles(files, parts)
     const listen = isConfigured(files) ? listenSettings(files, used, config, parts) : undefined
     const names = files.skipSanVerification ? undefined : systemNameLookup
-    return { listen: listen && { ...listen, clientNames: names }, dial: dialSettings(files, used, config) }
+    const trust = config.listenPeerUrls.some(isTls) ? trustChecks(files, used, parts) : []
+    return { listen: listen && { ...listen, clientNames: names }, dial: dialSettings(files, used, config), trust }
   } catch (error) {
     if (config.listenPeerUrls.some(isTls))
       logger.error('creating peer listener failed', { error, event: 'listener-failed' })
@@ -182,6 +186,13 @@ function openFiles(files: TlsFiles, { clock, logger, expiry }: TlsParts): FilesI
   watch(certFile, () => pair().cert)
   if (!isSame) watch(clientCertFile, () => clientPair().cert)
   return { pair, clientPair, cas: cas() }
+}
+
+function trustChecks(files: TlsFiles, { pair, clientPair, cas }: FilesInUse, { logger }: TlsParts): PeerTrust[] {
+  if (cas === undefined || pair === undefined || clientPair === undefined) return []
+  const checkOf = (path: string, material: () => TlsMaterial): PeerTrust =>
+    new PeerTrust({ path: files.trustedCaFile, content: cas }, { path, content: () => material().cert }, logger)
+  return [checkOf(files.certFile, pair), ...(clientPair === pair ? [] : [checkOf(files.clientCertFile, clientPair)])]
 }
 
 function listenSettings(

@@ -36,6 +36,7 @@ import { openTicketFile } from '../bootstrap/witness.js'
 import type { ClusterChoice } from './cluster-choice.js'
 import { isGateOn } from '../config/index.js'
 import { gatherDiskMetrics } from '../disk/disk-metrics.js'
+import { compactionProblems } from '../disk/compaction-report.js'
 import { lowDiskProblems } from '../disk/low-disks.js'
 import { MissingFiles } from '../disk/missing-files.js'
 import { memberOptions } from '../member-options.js'
@@ -191,7 +192,7 @@ export class MemberWiring {
 
   /** The member's current problems. Unauthenticated callers can request them, so this runs no new checks. */
   get problems(): MemberProblem[] {
-    const { dataDir, limits } = this.#context
+    const { config, dataDir, limits } = this.#context
     const { witness } = this.member
     const witnessProblem = witness?.state === 'alone' ? 'witness-alone' : 'witness-unprotected'
     const { warning } = this.member.cluster.etcdMembers
@@ -199,6 +200,7 @@ export class MemberWiring {
       ...(witness?.isProblem === true ? [memberProblem(witnessProblem, witness.text)] : []),
       ...(this.#missingFiles?.problems ?? []),
       ...lowDiskProblems(dataDir.space),
+      ...(this.member.isReadReplica ? [] : compactionProblems(config, this.#data.state.store)),
       ...this.#indexGuard.problems(),
       ...(limits?.problems ?? []),
       ...(warning === undefined ? [] : [memberProblem('older-etcd', warning)]),

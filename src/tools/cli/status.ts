@@ -34,6 +34,7 @@ import {
 } from './common/members.js'
 import { type ChosenServers, chosenServers } from './common/local-server-target.js'
 import { CommandFailed, type Subcommand, exitWith, refuseArguments, runSubcommand } from './common/run.js'
+import { oldEndpointProblem, settingsProblems } from './common/status-cluster-problems.js'
 import { ConnectivityGraph, type MemberConnectivity } from './common/status-links.js'
 import { etcdQuestions, reasonsNotToMix } from './common/status-older-etcd.js'
 import { reasonsNotToReplace } from './common/status-replacing.js'
@@ -110,6 +111,8 @@ const LINK_TIMEOUT_MS = 6000
 class Survey {
   readonly #servers: ChosenServers
   readonly #timeoutMs: number
+  /** Members whose address has been guessed. */
+  readonly #sought = new Set<ListedMember>()
 
   constructor(flags: FlagValues, connection: CliConnectionOptions) {
     const servers = chosenServers({ ...connection, redials: false }, flags)
@@ -133,13 +136,14 @@ class Survey {
         return known ?? this.#probe(await this.#urlsOf(member, given), member.id)
       }),
     )
+    probes = await this.#withFound(members, probes)
     // A member that does not answer still counts as running if its peers report a working link. It may have just
     // frozen, so wait until they would have noticed, and ask them again.
     const mayBeFrozen = ({ isSilent, eventHistory, isWrongAddress }: Probe): boolean =>
       isSilent && !eventHistory && isWrongAddress !== true
     if (probes.some((probe, i) => mayBeFrozen(probe) && isLinked(members[i]!, probes))) {
       await delay(Math.max(0, beganMs + LINK_TIMEOUT_MS - performance.now()))
-      probes = await Promise.all(probes.map((probe) => this.#withNewLinks(probe)))
+      probes = await this.#withFound(members, await Promise.all(probes.map((probe) => this.#withNewLinks(probe))))
     }
     const followed = await pollCatchUpStatus(members.map((member, i) => this.#followed(member, probes[i]!, probes)))
     const catchUpStatuses = probes.map((probe, i) => standingByHealth(probe) ?? followed[i]!)
@@ -149,7 +153,25 @@ class Survey {
     )
     const graph = new ConnectivityGraph(connectivity)
     const known = states.map((state, i) => ({ ...state, ...graph.verdictOf(connectivity[i]!) }))
-    const state = clusterOf(await this.#withUnlisted(known, members, given), probes, given, graph)
+    const unlisted = given.filter((probe) => !members.some((member) => isEndpointOf(member, probe)))
+    // The member list is the truth. An endpoint outlives its member in the operator's shell and scripts.
+    const old = members.length === 0 ? [] : unlisted.filter(isDead)
+    const others = unlisted.filter((probe) => !old.includes(probe))
+    const problems = [
+      ...settingsProblems(
+        probes.map(({ status, eventHistory }, i) => ({
+          name: states[i]!.name,
+          // etcd before 3.6 does not report its quota.
+          quotaBytes: status?.dbSizeQuota || undefined,
+          autoCompaction: eventHistory?.id === states[i]!.id ? eventHistory.autoCompaction : undefined,
+        })),
+      ),
+      ...old.map(({ urls }) => oldEndpointProblem(sanitizeForTerminal(urls[0]!))),
+    ]
+    const state = {
+      ...clusterOf(await this.#withUnlisted(known, members, others), probes, given, graph),
+      ...(problems.length > 0 && { problems }),
+    }
     const problem = sharedIdIn(given)
     return {
       state: problem === undefined ? state : { ...state, healthy: false, isHealthUnknown: false, problem },
@@ -161,21 +183,16 @@ class Survey {
     return reasonsNotToMix(state, etcdQuestions(this.#servers.options, this.#timeoutMs))
   }
 
-  /** Adds the given endpoints that match no member: servers that wait to bootstrap or join, or do not respond. */
+  /** Adds the given endpoints that match no member: such as servers that wait to bootstrap or join. */
   async #withUnlisted(
     known: readonly MemberState[],
     members: readonly ListedMember[],
-    given: readonly Probe[],
+    unlisted: readonly Probe[],
   ): Promise<MemberState[]> {
     const states = [...known]
-    for (const probe of given) {
-      const { status, eventHistory: page, options } = probe
+    for (const probe of unlisted) {
+      const { eventHistory: page, options } = probe
       const endpoint = probe.urls[0]!
-      const isListed = members.some(
-        ({ id, clientUrls }) =>
-          id === status?.header?.memberId || hexId(id) === page?.id || clientUrls.some((url) => isSame(url, endpoint)),
-      )
-      if (isListed) continue
       // Match by name or peer URL: a server that is being replaced does not yet have the ID of its new list entry.
       const pos = members.findIndex(
         ({ name, peerUrls }) => name === page?.name || peerUrls.some((url) => page?.peerUrls?.includes(url)),
@@ -200,9 +217,29 @@ class Survey {
     return { ...probe, eventHistory: { ...eventHistory, links, ...(witness && { witness }) } }
   }
 
-  async #urlsOf(member: ListedMember, given: readonly Probe[]): Promise<readonly string[]> {
+  /** Guesses the address only of a member that some other reaches: for a dead one, each guess could cost a timeout. */
+  async #urlsOf(member: ListedMember, probes: readonly Probe[]): Promise<readonly string[]> {
+    if (!isLinked(member, probes)) return member.clientUrls
+    this.#sought.add(member)
     const { endpoints, others } = this.#servers
-    return isLinked(member, given) ? clientUrlsOf(member, endpoints, others.tls, this.#timeoutMs) : member.clientUrls
+    return clientUrlsOf(member, endpoints, others.tls, this.#timeoutMs)
+  }
+
+  /**
+   * Looks for the members that have not answered, but that another one reaches. Just after a start, the given member
+   * may lack a link that the others have. Each member that is found may report further links.
+   */
+  async #withFound(members: readonly ListedMember[], probes: Probe[]): Promise<Probe[]> {
+    const found = await Promise.all(
+      members.map(async (member, i) => {
+        const probe = probes[i]!
+        const hasAnswered = probe.status !== undefined || probe.eventHistory?.id === hexId(member.id)
+        if (hasAnswered || this.#sought.has(member)) return probe
+        const urls = await this.#urlsOf(member, probes)
+        return urls === member.clientUrls ? probe : this.#probe(urls, member.id)
+      }),
+    )
+    return found.every((probe, i) => probe === probes[i]) ? probes : this.#withFound(members, found)
   }
 
   #followed(member: ListedMember, probe: Probe, all: readonly Probe[]): PolledMember {
@@ -362,6 +399,11 @@ const failureOf = ({ eventHistory, isSilent, reason, wantsTls }: Probe): Pick<Me
   if (eventHistory.hasLeader === false) return { health: 'ill', problem: 'it runs, but has no leader' }
   return { health: 'ill', problem: isSilent ? `it runs, but gives no status: ${reason}` : reason }
 }
+
+const isEndpointOf = ({ id, clientUrls }: ListedMember, { status, eventHistory, urls }: Probe): boolean =>
+  id === status?.header?.memberId || hexId(id) === eventHistory?.id || clientUrls.some((url) => isSame(url, urls[0]!))
+
+const isDead = (probe: Probe): boolean => probe.status === undefined && failureOf(probe).health === 'down'
 
 const isSame = (url: string, endpoint: string): boolean => hostOf(url) === hostOf(endpoint)
 const hostOf = (url: string): string => url.replace(/^\w+:\/\//, '').replace(/\/$/, '')

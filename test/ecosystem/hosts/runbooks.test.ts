@@ -40,11 +40,13 @@ const MANUAL = {
 
 /** The machines have no ssh. This packs the files and prints their target, and `onAdmin` delivers them. */
 const SCP = `scp() {
+  if [ "$1" = -3 ]; then echo "scp -3 \${*: -2}"; return; fi
   local packed=$(mktemp --tmpdir=/root)
   tar --create --file=$packed --transform='s,.*/,,' "\${@:1:$#-1}"
   echo "scp \${!#} $packed"
 }`
 const SENT = /^scp root@([\d.]+):(\S+) (\S+)\n?/gm
+const PASSED_ON = /^scp -3 root@([\d.]+):(\S+) root@([\d.]+):(\S+)\n?/gm
 /** Like scp, cp makes new files root's, and overwrites others in place. The umask is that of a hardened machine. */
 const RECEIVE = 'cd $(mktemp -d); tar --extract; umask 077; cp *'
 /** The defaults are for a machine without other load. */
@@ -82,7 +84,11 @@ async function onAdmin(lines: string): Promise<string> {
   for (const [, address, target, packed] of output.matchAll(SENT)) {
     await machines[addresses.indexOf(address!)]!.run(`${RECEIVE} ${target}`, admin.pathOf(packed!))
   }
-  return output.replace(SENT, '')
+  for (const [, from, source, to, target] of output.matchAll(PASSED_ON)) {
+    const [sender, receiver] = [from, to].map((address) => machines[addresses.indexOf(address!)]!)
+    await receiver!.copy(sender!.pathOf(source!), target!)
+  }
+  return output.replace(SENT, '').replace(PASSED_ON, '')
 }
 
 const asShop = (command: string): Promise<string> =>
@@ -118,10 +124,8 @@ await step('the archive is all that the machines get', async (t) => {
       await machine.copy(join(archives, file), `/root/${file}`)
   }
   await onEach(machines, MANUAL.install)
-  await onEach(
-    [m1, m2, m3, m4],
-    `${MANUAL.installUnit}echo ETCD_QUOTA_BACKEND_BYTES=${QUOTA_BYTES} >>/etc/default/etcd`,
-  )
+  await onEach([m1, m2, m3, m4], MANUAL.installUnit)
+  await onEach(members, `echo ETCD_QUOTA_BACKEND_BYTES=${QUOTA_BYTES} >>/etc/default/etcd`)
 })
 
 await step('three members get mutual TLS from the files of one command', async (t) => {
@@ -168,6 +172,7 @@ await step('another machine replaces a dead one, and the others keep running', a
   ])
   t.equal((await onAdmin(`exec 2>&1\n${MANUAL.check}`)).match(/is healthy/g)?.length, 3)
   t.same((await processes()).slice(0, 2), before)
+  t.equal(await m4.run('cat /etc/default/etcd'), await m1.run('cat /etc/default/etcd'))
 })
 
 await step('a full store takes writes again', async (t) => {

@@ -3,9 +3,10 @@
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import t, { type Test } from 'tap'
-import { matches } from '#support/match.js'
+import { containing, matches } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { type Cluster, SLOW_ELECTIONS, STEADY_LEADER } from '../../support/cluster.js'
+import type { PutResponse } from '../../support/messages.js'
 import { freePort } from '../../support/ports.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { missing } from '../../support/repository.js'
@@ -219,4 +220,71 @@ t.test('a member that is being replaced has one row', async (t) => {
   matches(t, joined, { peerUrls: [m1.peerUrl] })
   t.same(await rowsWith({ name: 'm1' }, joined), [' new', 'm1 ok'], 'it joins while the command runs')
   t.same(await rowsWith({ name: 'm1' }), [' new', 'm1 ok', 'm1 waiting'], 'a second server with the same name')
+})
+
+t.test('different settings and an old endpoint need attention, but do not fail', async (t) => {
+  const workbench = new Workbench(t)
+  const flags = [...STEADY_LEADER, '--auto-compaction-retention=1h']
+  const cluster = await workbench.startCluster({ kind: 'quorate', size: 2, flags })
+  const [m1, m2] = cluster.members
+  const status = (endpoints: string, ...more: string[]) =>
+    quorateCommand(workbench, [...STATUS, `--endpoints=${endpoints}`, ...more])
+  const restartWith = async (...extra: string[]): Promise<void> => {
+    await cluster.lead(m1!)
+    await m2!.terminate()
+    await m2!.start({ extra })
+  }
+  await restartWith('--auto-compaction-retention=1', `--quota-backend-bytes=${2 ** 31}`)
+  t.notMatch((await status(m1!.endpoint)).stdout, /Problems/, 'the same settings in other words')
+
+  await restartWith('--auto-compaction-retention=0', '--quota-backend-bytes=1000000')
+  const old = `127.0.0.1:${await freePort()}`
+  const { code, stdout } = await status(`${old},${m1!.endpoint}`)
+  t.equal(code, 0)
+  t.match(stdout, /: healthy\n\nNeeds attention/)
+  t.match(stdout, /^ {2}--quota-backend-bytes is 2147483648 at m1, but 1000000 at m2\./m)
+  t.match(stdout, /^ {2}--auto-compaction-retention is 1h0m0s at m1, but off at m2\./m)
+  matches(t, stdout, containing(`  ${old} does not respond, and no member advertises it`))
+  await m2!.kill()
+  matches(t, JSON.parse((await status(`${old},${m1!.endpoint},${m2!.endpoint}`, '-w', 'json')).stdout), {
+    healthy: false,
+    members: [{ name: 'm1' }, { name: 'm2', health: 'down' }],
+    problems: [{ name: 'endpoint-unknown', text: containing(old) }],
+  })
+  matches(t, await status(old, '--dial-timeout=200ms'), { code: 1, stdout: / down / }, 'without a member list')
+})
+
+t.test('history that fills the store is a problem, unless something compacts it', async (t) => {
+  const workbench = new Workbench(t)
+  const cluster = await workbench.startCluster({ kind: 'quorate', size: 1, flags: ['--quota-backend-bytes=1000000'] })
+  const m1 = cluster.members[0]!
+  const put = (key: string, bytes = 100_000) =>
+    m1.client.call<PutResponse>('KV/Put', { key: Buffer.from(key), value: Buffer.alloc(bytes) })
+  const problems = async (): Promise<string[]> => {
+    const page = (await (await fetch(`${m1.clientUrl}/quorate/journal`)).json()) as { problems: { name: string }[] }
+    return page.problems.map(({ name }) => name)
+  }
+  for (const key of 'abcdefg') await put(key)
+  t.same(await problems(), [], 'live keys')
+  await m1.client.call('KV/DeleteRange', { key: Buffer.from('a'), range_end: Buffer.from('c') })
+  t.same(await problems(), [], 'less history than room')
+  await m1.client.call('KV/DeleteRange', { key: Buffer.from('c') })
+  await put('d', 1)
+  matches(t, await quorateCommand(workbench, [...STATUS, `--endpoints=${m1.endpoint}`]), {
+    code: 0,
+    stdout: /^ {2}m1: old revisions take 39\d KiB of the quota of 977 KiB, and automatic compaction is off; /m,
+  })
+  await put('compact_rev_key', 1)
+  t.same(await problems(), [], 'Kubernetes')
+  await m1.client.call('KV/DeleteRange', { key: Buffer.from('compact_rev_key') })
+  for (const [retention, expected] of [
+    ['1h', []],
+    ['0', ['compaction-off']],
+  ] as const) {
+    await m1.terminate()
+    await m1.start({ extra: [`--auto-compaction-retention=${retention}`] })
+    t.same(await problems(), expected, `a retention of ${retention}`)
+  }
+  await m1.client.call('KV/Compact', { revision: (await put('h', 1)).header.revision, physical: true })
+  t.same(await problems(), [], 'compacted')
 })

@@ -1,4 +1,4 @@
-// The end of each certificate in use, in /metrics and in `quorate status`.
+// The end of each certificate in use, in /metrics and in `quorate status`, and a CA file that ends its trust early.
 import { X509Certificate } from 'node:crypto'
 import { renameSync, writeFileSync } from 'node:fs'
 import t from 'tap'
@@ -7,7 +7,7 @@ import { matches } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { freePort } from '../../support/ports.js'
 import { quorateCommand } from '../../support/quorate-command.js'
-import { HANG_MS } from '../../support/wait.js'
+import { HANG_MS, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
 t.test('reports each certificate and CA once, and follows replaced files', { skip: missingOpenssl }, async (t) => {
@@ -53,4 +53,37 @@ t.test('reports each certificate and CA once, and follows replaced files', { ski
   renameSync(lab.path('next'), lab.path('trusted'))
   t.same(await reported(), lasting.sort())
   t.same(await warnings(), [])
+})
+
+t.test('a CA file that stops trusting the peer certificate is a problem', { skip: missingOpenssl }, async (t) => {
+  const workbench = new Workbench(t)
+  const lab = workbench.own(new CertificateLab())
+  for (const name of ['old', 'new']) lab.createCa(name)
+  lab.certificate('old', 'peer')
+  const trust = (...cas: string[]): void => {
+    writeFileSync(lab.path('next'), cas.map((name) => lab.text(`${name}.crt`)).join(''))
+    renameSync(lab.path('next'), lab.path('trusted'))
+  }
+  trust('new')
+  const flags = [`--peer-cert-file=${lab.path('peer.crt')}`, `--peer-key-file=${lab.path('peer.key')}`]
+  flags.push(`--peer-trusted-ca-file=${lab.path('trusted')}`)
+  const cluster = await workbench.startCluster({ kind: 'quorate', size: 1, peerScheme: 'https', flags })
+  const m1 = cluster.members[0]!
+  const isListed = async (): Promise<boolean> =>
+    (await (await fetch(`${m1.clientUrl}/quorate/journal`)).text()).includes('certificate-distrusted')
+  t.notOk(await isListed(), 'a file that has always had only the CAs of other members')
+
+  // Nothing connects meanwhile, so each reload is that of a check.
+  trust('old')
+  await waitFor('a reload', () => m1.log.includes('replaced TLS files are in force'))
+  t.notOk(await isListed())
+  trust('new')
+  await waitFor('a warning', () => /"level":"warn".*no longer trusts.*"ca-file":"[^"]*trusted"/.test(m1.log))
+  matches(t, await quorateCommand(workbench, ['status', `--endpoints=${m1.endpoint}`, '--command-timeout=60s']), {
+    code: 0,
+    stdout: /^ {2}m1: \S+trusted no longer trusts the peer certificate \S+peer\.crt, /m,
+  })
+  trust('old', 'new')
+  await waitFor('the end of the problem', async () => !(await isListed()))
+  t.equal(m1.log.match(/no longer trusts/g)?.length, 1, 'one warning')
 })

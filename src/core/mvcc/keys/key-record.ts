@@ -120,6 +120,8 @@ export class KeyRecords implements KeyRecordResolver {
   keyBytes = 0
   /** Length of the live keys. */
   liveKeyBytes = 0
+  /** Sum of `KeyRecord.liveBytes`. Only `KeyRecord` changes it. */
+  liveBytes = 0
   /** Number of `EndedGeneration` objects, and of the keys that have any. Only `KeyRecord` changes them. */
   endedGenerations = 0
   recreatedKeys = 0
@@ -166,8 +168,9 @@ export class KeyRecords implements KeyRecordResolver {
   }
 
   /** Counts a created (1) or deleted (-1) key. Only for `KeyRecord`. */
-  noteLive(change: 1 | -1, key: Key): void {
+  noteLive(change: 1 | -1, key: Key, bytes: number): void {
     this.#liveCount += change
+    this.liveBytes += change * bytes
     this.liveKeyBytes += change * key.length
   }
 
@@ -267,6 +270,7 @@ export class KeyRecord {
 
   /** Sets the sizes of the newest KeyValue and of its lease's field. The writer calls it after each put. */
   setSizes(sizeBytes: number, leaseBytes: number): void {
+    this.#records.liveBytes += sizeBytes - this.liveBytes
     setSubAndSizes(this.#page.words, 2 * this.#at + SUB_WORD, this.sub, sizeBytes * LEASE_BYTES_END + leaseBytes)
   }
 
@@ -332,11 +336,12 @@ export class KeyRecord {
   begin(create: number, version: number, main: number, sub: number): void {
     this.set(create, version, main, sub)
     this.#page.numbers[this.#at + DELETED] = 0
-    this.#records.noteLive(1, this.key)
+    // The size is that of an earlier put until `setSizes` corrects it.
+    this.#records.noteLive(1, this.key, this.liveBytes)
   }
 
   clear(): void {
-    if (this.live) this.#records.noteLive(-1, this.key)
+    if (this.live) this.#records.noteLive(-1, this.key, this.liveBytes)
     this.#page.keys[this.#slot] = undefined!
     this.#dropOlder()
     this.#compactEnded(Infinity)
@@ -369,9 +374,9 @@ export class KeyRecord {
 
   /** Deletes the key, which must be live. */
   tombstone(main: number, sub: number): void {
+    this.#records.noteLive(-1, this.key, this.liveBytes)
     this.#page.numbers[this.#at + DELETED] = main
     this.#page.deletedSubs[this.#slot] = sub
-    this.#records.noteLive(-1, this.key)
   }
 
   /**

@@ -16,7 +16,11 @@ export type ReportedMember = NonNullable<LinksBody['members']>[number]
 export type JournalResponse = EventHistoryBody &
   LinksBody &
   CertificatesBody &
-  ProblemsAndBackup & { readonly build?: Build; readonly peerUrls?: readonly string[] }
+  ProblemsAndBackup & {
+    readonly build?: Build
+    readonly peerUrls?: readonly string[]
+    readonly autoCompaction?: string
+  }
 
 /** Fetches the event history. Returns undefined for etcd members, which have none, and for sockets. Never rejects. */
 export const eventHistoryAt = async (

@@ -2,6 +2,7 @@
 
 import { styleText } from 'node:util'
 import {
+  type MemberProblem,
   type ProblemsAndBackup,
   type WitnessReport,
   backupLines,
@@ -60,6 +61,8 @@ export interface ClusterState {
   /** Set if the only problem is that some members could not be checked. */
   readonly isHealthUnknown?: boolean
   readonly problem: string
+  /** Problems that no single member reports; left out if there are none. */
+  readonly problems?: readonly MemberProblem[]
   readonly alarms: readonly { readonly alarm: string; readonly member: string }[]
   readonly members: readonly MemberState[]
   readonly links: readonly BrokenLink[]
@@ -87,7 +90,7 @@ export const statusText = (state: ClusterState, terminal: Terminal): string => {
   const { members, alarms } = state
   const verdict = state.isHealthUnknown === true ? paint('yellow', 'health unknown') : paint('red', 'not healthy')
   const named = members.map((member) => ({ ...member, name: titleOf(member) }))
-  const problems = clusterProblems(named)
+  const problems = clusterProblems([...named, { name: '', problems: state.problems ?? [] }])
   const title = state.healthy ? paint(problems.length === 0 ? 'green' : 'yellow', 'healthy') : verdict
   const parts = [`Cluster${state.clusterId === '' ? '' : ` ${state.clusterId}`}: ${title}\n`]
   // The hint gets a separate line, because scripts match the text of the first one.

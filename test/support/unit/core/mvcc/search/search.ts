@@ -190,6 +190,7 @@ async function settle(run: Run): Promise<void> {
   await copy.write(run.rows.all)
   const restarted = await openStore(copy)
   check(restarted.inUseBytes === store.inUseBytes, 'a start counts the same live bytes')
+  check(restarted.historyBytes === store.historyBytes, 'a start counts the same history')
   sameRange(run, rangeOf(restarted, allKeys()), model.range(allKeys()), 'after a start')
 }
 
