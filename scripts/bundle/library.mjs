@@ -27,7 +27,8 @@ export async function library(root, options, outside) {
     files: new Map([
       ...code.files,
       [TIME_FILE, timeFile],
-      ['index.cjs', `${versionCheck(root)}${ifLoadable(loader.outputFiles[0].text + LOAD, names)}`],
+      ['index.cjs', `${versionCheck(root)}${ifLoadable(loader.outputFiles[0].text + LOAD, names)}${TO_TRACED}`],
+      [TRACED_FILE, traced(root)],
       ['index.js', `import library from './index.cjs'\nexport const {${names} } = library\n`],
     ]),
     inputs: code.inputs,
@@ -62,6 +63,30 @@ ${code}} else {
 const LOAD = `const plainly = () => require('./library.cjs');
 module.exports = typeof __dirname === 'undefined' ? plainly() : module.exports.loadLibrary(__dirname, plainly);
 `
+
+const TRACED_FILE = 'traced.js'
+/** A function that nobody calls. A tracer follows its path, and a bundler does not. */
+const TO_TRACED = `function traced() { return require('path').join(__dirname, '${TRACED_FILE}'); }\n`
+
+/**
+ * Returns a module that never runs. It names the files that the library loads by computed paths, for tools that ship only
+ * what they can trace, such as the standalone build of Next.js. Without the binding, a member would lose its kernel locks.
+ */
+const traced = (root) => {
+  const { optionalDependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+  const bindings = Object.keys(optionalDependencies).flatMap((name) => {
+    const arch = name.split('-').at(-1)
+    return [name, `${name}/linux_${arch}/koffi.node`, `${name}/musl_${arch}/koffi.node`]
+  })
+  return [
+    '// Never runs. It shows tools such as @vercel/nft which files a member needs.',
+    ...['./member.js', './server.cjs'].map((path) => `import '${path}'`),
+    // Only the packages of one platform are installed.
+    ...bindings.map((path) => `try { await import('${path}') } catch {}`),
+    ...['./server.cjs.positions', './ui'].map((path) => `new URL('${path}', import.meta.url)`),
+    '',
+  ].join('\n')
+}
 
 /** Returns CommonJS copies of the declarations of ES modules, as a map from file name to text. */
 export const commonJsTypes = (types) =>

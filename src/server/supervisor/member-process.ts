@@ -237,7 +237,8 @@ function entryPath(): string {
   const found = paths.find((path) => existsSync(path) && existsSync(path.replace(/member\.js$/, 'server.cjs')))
   if (found !== undefined) return found
   throw new Error(
-    'startMember needs the files of the package quorate, which seems to be bundled into this program; ' +
-      "exclude it, as with serverExternalPackages: ['quorate'] in Next.js, or esbuild --external:quorate",
+    'startMember needs the files of the package quorate, which seems to be bundled or copied in part; ' +
+      "ship all of node_modules/quorate, and exclude it from bundles, as with serverExternalPackages: ['quorate'] in " +
+      'Next.js, or esbuild --external:quorate',
   )
 }

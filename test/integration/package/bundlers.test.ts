@@ -1,6 +1,16 @@
 // Tests the client in other bundlers and as its own package: one small file that needs no installed dependencies.
 import { execFile, execFileSync } from 'node:child_process'
-import { cpSync, existsSync, mkdirSync, readFileSync, readdirSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { build } from 'esbuild'
@@ -179,6 +189,42 @@ t.test('`startMember` names a file that is missing in its package', async (t) =>
   const started = "require('./bundle/index.cjs').startMember({ dataDir: 'data' })"
   writeFileSync(join(directory, 'main.cjs'), `${started}.catch((error) => console.log(error.message))`)
   t.equal(await node(directory, 'main.cjs'), "the member cannot start: Error: Cannot find module './lost.js'\n")
+})
+
+t.test('a copy of only the traced files, as in a standalone build of Next.js, runs a member', async (t) => {
+  const [directory, bundle] = [new Workbench(t).directory(), join(repositoryRoot, 'bundle')]
+  // A tracer follows imports, as esbuild does here, and also paths that are built from literals.
+  const pathsIn = (file: string, form: RegExp): string[] =>
+    [...readFileSync(join(bundle, file), 'utf8').matchAll(form)].map(([, path]) => path!)
+  const [traced = ''] = pathsIn('index.cjs', /join\(__dirname, '([\w.]+)'\)/g)
+  const { metafile } = await build({
+    absWorkingDir: bundle,
+    entryPoints: ['index.js', traced],
+    bundle: true,
+    platform: 'node',
+    format: 'esm',
+    packages: 'external',
+    outdir: directory,
+    write: false,
+    metafile: true,
+    logLevel: 'error',
+  })
+  for (const path of [...Object.keys(metafile.inputs), ...pathsIn(traced, /new URL\('(.*?)'/g), '../package.json'])
+    cpSync(join(bundle, path), join(directory, 'bundle', path), { recursive: true })
+  symlinkSync(join(repositoryRoot, 'node_modules'), join(directory, 'node_modules'))
+  const program = `import { startEtcd, startMember } from './bundle/index.js'
+    await (await startMember({ dataDir: process.argv[2] })).close()
+    await startEtcd().then((etcd) => fetch(etcd.endpoint + '/ui').then((page) => console.log(page.status)).finally(() => etcd.close()))`
+  writeFileSync(join(directory, 'main.js'), program)
+  t.equal(await node(directory, 'main.js', new Workbench(t).directory()), '200\n')
+  rmSync(join(directory, 'bundle/member.js'))
+  const failure = await node(directory, 'main.js', new Workbench(t).directory()).catch(String)
+  t.match(failure, /or copied in part; ship all of node_modules\/quorate, /, 'a copy that lacks a file')
+  const binding = `@koromix/koffi-linux-${process.arch}/linux_${process.arch}/koffi.node`
+  t.ok(
+    metafile.inputs[traced]!.imports.some(({ path }) => path === binding),
+    'the binding for locks is traced too',
+  )
 })
 
 /** Unpacks what `npm pack` makes into the directory's `node_modules`. */
