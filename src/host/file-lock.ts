@@ -7,13 +7,18 @@
 //
 // On SMB, both kernel locks are mandatory byte-range locks (flock(2), "CIFS details"). A lock on the whole file would
 // block every other descriptor, even in the locking process. So there the lock covers only one byte that nobody uses.
+//
+// NFS 4 grants an exclusive lock only to a descriptor for writing (flock(2), "NFS details"), and the socket excludes no
+// other machine. Elsewhere the file is only read: opening it for writing would make overlayfs copy it.
 
 import { close, open } from 'node:fs'
-import { access, constants, stat, statfs } from 'node:fs/promises'
+import { stat, statfs } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { promisify } from 'node:util'
+import { errorCode } from '../base/index.js'
 import { FileLocked, type FileLock } from '../env/index.js'
-import { lockFarByte, lockOpenFile } from './libc.js'
+import { lockFarByte, lockNeedsWriting, lockOpenFile } from './libc.js'
+import { listen } from './listen.js'
 import { takePidLock } from './pid-lock.js'
 
 type Release = () => Promise<void>
@@ -24,6 +29,8 @@ const SMB_TYPES = [0xff534d42n, 0xfe534d42n]
  * File systems that several hosts may share, but where other hosts do not see a directory's lock: SMB, NFS, FUSE, 9P.
  */
 const SHARED_TYPES = [...SMB_TYPES, 0x6969n, 0x65735546n, 0x01021997n]
+/** Errors of opening for writing, after which a shared lock has to do. */
+const NOT_WRITABLE: readonly unknown[] = ['EACCES', 'EPERM', 'EROFS', 'EISDIR']
 
 /**
  * Locks a file.
@@ -43,16 +50,16 @@ export async function lockInKernel(path: string, typeOf = typeOfFileSystem): Pro
   const type = await typeOf(path)
   const isSmb = SMB_TYPES.includes(type)
   const missesOtherHosts = SHARED_TYPES.includes(type) && (await stat(path)).isDirectory()
-  const isWritable =
-    isSmb &&
-    (await access(path, constants.W_OK).then(
-      () => true,
-      () => false,
-    ))
   // Use a plain descriptor: Node.js closes a `FileHandle` when it is garbage-collected, which would end the lock.
-  const fd = await promisify(open)(path, isWritable ? 'r+' : 'r')
+  let fd = await promisify(open)(path, 'r')
   try {
-    const outcome = isSmb ? lockFarByte(fd, isWritable) : lockOpenFile(fd)
+    const writable = isSmb || lockNeedsWriting(fd) ? await openIfWritable(path) : undefined
+    if (writable !== undefined) {
+      const readable = fd
+      fd = writable
+      await promisify(close)(readable)
+    }
+    const outcome = (isSmb ? lockFarByte : lockOpenFile)(fd, writable !== undefined)
     if (outcome === 'held') throw new FileLocked(path)
     const releaseName = await takeSocketName(path).catch((error: unknown) => {
       // A sandbox may forbid Unix sockets. Ignore that failure if the kernel's lock was taken.
@@ -69,16 +76,21 @@ export async function lockInKernel(path: string, typeOf = typeOfFileSystem): Pro
   }
 }
 
+const openIfWritable = (path: string): Promise<number | undefined> =>
+  promisify(open)(path, 'r+').catch((error: unknown) => {
+    if (NOT_WRITABLE.includes(errorCode(error))) return undefined
+    throw error
+  })
+
 async function takeSocketName(path: string): Promise<Release> {
   const { dev, ino } = await stat(path, { bigint: true })
   const server = createServer((socket) => socket.destroy())
   server.unref()
-  await new Promise<void>((resolve, reject) => {
-    server.once('error', (error: NodeJS.ErrnoException) => {
-      reject(error.code === 'EADDRINUSE' ? new FileLocked(path) : error)
-    })
-    server.listen(`\0quorate-lock-${dev}-${ino}`, resolve)
+  await listen(server, { path: `\0quorate-lock-${dev}-${ino}` }).catch((error: unknown) => {
+    throw errorCode(error) === 'EADDRINUSE' ? new FileLocked(path) : error
   })
+  // A failed accept must not end the process.
+  server.on('error', () => undefined)
   return () => new Promise((resolve) => server.close(() => resolve()))
 }
 

@@ -16,6 +16,7 @@ export {
 export { runChildProgram } from './child-program.js'
 export { wasInvalidUtf8, inheritedDescriptors, keepIgnoredSignals } from './inheritance.js'
 export { exitAtOnce, hideEcho, isDescriptorReady, trimHeap } from './libc.js'
+export { listen } from './listen.js'
 export { lookupWithLibc } from './libc-lookup.js'
 export { type Collector, memoryUsage, processMemory, steerCollector } from './memory.js'
 export { lookupHost, systemResolver } from './name-resolver.js'

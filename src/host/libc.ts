@@ -63,16 +63,22 @@ export function datagramSocket(path: string): DatagramSocket | undefined {
 
 /**
  * Locks an open file until it is closed. Takes both kinds of lock that etcd uses: `flock` (for its database) and
- * `fcntl` (for its WAL segments). The latter is a read lock, which needs no write permission and still conflicts with
- * etcd's. Returns `unsupported` if neither kind is available.
+ * `fcntl` (for its WAL segments). Without `isWritable` the latter is a read lock, which still conflicts with etcd's.
+ * Returns `unsupported` if neither kind is available.
+ *
+ * On NFS both kinds are one lock of the descriptor. So they do not conflict, but a read lock would weaken the first.
  */
-export function lockOpenFile(fd: number): LockOutcome {
-  return outcomeOf([
-    bind('int flock(int, int)')?.(fd, LOCK_EX | LOCK_NB),
-    // A `struct flock` of zeros is a read lock on the whole file.
-    bind('int fcntl(int, int, void *)')?.(fd, F_OFD_SETLK, Buffer.alloc(STRUCT_BYTES)),
-  ])
+export function lockOpenFile(fd: number, isWritable = false): LockOutcome {
+  // A `struct flock` that has only its type covers the whole file.
+  const whole = Buffer.alloc(STRUCT_BYTES)
+  whole.writeInt16LE(isWritable ? F_WRLCK : F_RDLCK)
+  return outcomeOf([flockExclusive(fd), bind('int fcntl(int, int, void *)')?.(fd, F_OFD_SETLK, whole)])
 }
+
+/** Tries an exclusive `flock` with a descriptor for reading, and reports whether it needs one for writing. */
+export const lockNeedsWriting = (fd: number): boolean => flockExclusive(fd) === -constants.errno.EBADF
+
+const flockExclusive = (fd: number): number | undefined => bind('int flock(int, int)')?.(fd, LOCK_EX | LOCK_NB)
 
 /** Takes a shared `flock` until the descriptor is closed, if it can. Repeating it is harmless. */
 export const lockShared = (fd: number): void => void bind('int flock(int, int)')?.(fd, LOCK_SH | LOCK_NB)

@@ -1,7 +1,7 @@
 export { type ListenSpec, listenSpecOf, listenSpecs } from './address.js'
 export { IdleConnections } from './idle-connections.js'
 export { ServicePort } from './service-port.js'
-export { LISTEN_BACKLOG, type Sockets } from './sockets.js'
+export type { Sockets } from './sockets.js'
 export { ThrottledSocketReader } from './throttled-socket-reader.js'
 export { createGrpcServer } from './grpc/index.js'
 

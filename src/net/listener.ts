@@ -8,6 +8,7 @@ import tls from 'node:tls'
 import type { TlsMaterial } from './tls/tls-files.js'
 import { errorText, invariant, joinHostPort } from '../base/index.js'
 import { type Clock, type LogFields, type Logger, schedulerOf, type Edge, NO_EDGE } from '../env/index.js'
+import { listen } from '../host/index.js'
 import { type TrustedCas, clientCasOf, withGoKeySizes } from '../trust/index.js'
 import { type ListenSpec, addressText, hostsToBind, isWildcard } from './address.js'
 import { guardEvents, guardSocket } from './guards.js'
@@ -18,7 +19,7 @@ import { remoteAddressText } from './remote.js'
 import { ConnectionSetupQueue } from './set-up-queue.js'
 import { protocolOf } from './sniff.js'
 import { clearSocketPath } from './socket-file.js'
-import { LISTEN_BACKLOG, type Sockets, systemSockets } from './sockets.js'
+import { type Sockets, systemSockets } from './sockets.js'
 import {
   INTERNAL_ERROR_ALERT,
   NOT_TLS,
@@ -197,21 +198,16 @@ export class Listener {
     return this.#closing
   }
 
-  #listen(target: { host: string; port: number } | { path: string }, kind: 'tcp' | 'unix'): Promise<void> {
-    return new Promise((resolve, reject) => {
+  async #listen(target: { host: string; port: number } | { path: string }, kind: 'tcp' | 'unix'): Promise<void> {
+    try {
+      await listen(this.#server, { ...target, reusePort: kind === 'tcp' && this.#options.reusePort === true })
+    } catch (error) {
       // As in Go, the error names the resolved address of a host name, but a wildcard as the user wrote it.
       const isName = 'host' in target && !isWildcard(target.host)
       const address = isName ? joinHostPort(target.host, target.port) : this.#address
-      const fail = (error: NodeJS.ErrnoException): void => reject(new ListenFailed(address, kind, error))
-      this.#server.once('error', fail)
-      // `reusePort` is missing in Node's type declarations, so the options are built outside the call.
-      const options = kind === 'tcp' && this.#options.reusePort === true ? { ...target, reusePort: true } : target
-      this.#server.listen({ ...options, backlog: LISTEN_BACKLOG }, () => {
-        this.#server.removeListener('error', fail)
-        this.#server.on('error', (error) => this.#options.logger.warn('accept failed', { error: error.message }))
-        resolve()
-      })
-    })
+      throw new ListenFailed(address, kind, error as NodeJS.ErrnoException)
+    }
+    this.#server.on('error', (error) => this.#options.logger.warn('accept failed', { error: error.message }))
   }
 
   #onConnection(socket: Socket): void {

@@ -5,6 +5,7 @@ import { randomInt } from 'node:crypto'
 import { createServer } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { errorCode } from '../../base/index.js'
+import { listen } from '../../host/index.js'
 import { optionsToArguments } from '../config/index.js'
 import type { MemberSetup } from './messages.js'
 import { addressOptions, clientUrlOf, singleAt } from './topology.js'
@@ -44,9 +45,10 @@ async function choosePort(recorded: number | undefined): Promise<number> {
 export const arePortsTaken = async (port: number): Promise<boolean> => (await isTaken(port)) || isTaken(port + 1)
 
 /** Windows reserves ranges of ports with `EACCES`. Any other failure is left to the server, which reports it. */
-const isTaken = (port: number): Promise<boolean> =>
-  new Promise((resolve) => {
-    const probe = createServer((socket) => socket.destroy())
-    probe.once('error', (error) => resolve(['EADDRINUSE', 'EACCES'].includes(errorCode(error) ?? '')))
-    probe.listen({ host: '127.0.0.1', port, exclusive: true }, () => probe.close(() => resolve(false)))
-  })
+const isTaken = (port: number): Promise<boolean> => {
+  const probe = createServer((socket) => socket.destroy())
+  return listen(probe, { host: '127.0.0.1', port }).then(
+    () => new Promise((resolve) => probe.close(() => resolve(false))),
+    (error: unknown) => ['EADDRINUSE', 'EACCES'].includes(errorCode(error) ?? ''),
+  )
+}

@@ -1,5 +1,7 @@
 // Preloaded into a program: imitates the rules of other file systems.
 //   SMB=1      as in flock(2), "CIFS details": locks refuse the reads and writes of other descriptors
+//   NFS=NAME   as in flock(2), "NFS details": flock is a lock on all bytes, and if exclusive, needs a descriptor for
+//              writing. Machines with different names, of one letter, do not see each other's abstract sockets
 //   QUOTA=DIR  the files below DIR may take as many bytes as the link DIR.quota names; statfs does not show that
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -9,6 +11,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #define NEXT(name) ((long (*)(long, long, long, long))dlsym(RTLD_NEXT, #name))
@@ -16,6 +20,22 @@
 static int is_locked(int file, short type, off_t at, size_t count) {
   struct flock lock = {type, SEEK_SET, at, count};
   return getenv("SMB") && count > 0 && fcntl(file, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
+}
+
+int flock(int file, int how) {
+  struct stat facts;
+  if (!getenv("NFS") || fstat(file, &facts) != 0 || S_ISDIR(facts.st_mode)) return NEXT(flock)(file, how, 0, 0);
+  struct flock lock = {how & LOCK_EX ? F_WRLCK : how & LOCK_SH ? F_RDLCK : F_UNLCK};
+  return fcntl(file, F_OFD_SETLK, &lock);
+}
+
+int bind(int socket, const struct sockaddr_un *address, unsigned size) {
+  struct sockaddr_un own;
+  if (getenv("NFS") && size <= sizeof own && size > 3 && address->sun_family == 1 && address->sun_path[0] == 0) {
+    address = memcpy(&own, address, size);
+    own.sun_path[1] = *getenv("NFS");
+  }
+  return NEXT(bind)(socket, (long)address, size, 0);
 }
 
 static __thread long used;

@@ -1,6 +1,6 @@
-// Members and archivers on an SMB share and under a disk quota, both imitated by file-systems.c.
+// Members and archivers on SMB and NFS and under a disk quota, all imitated by file-systems.c.
 import { execFileSync, spawnSync } from 'node:child_process'
-import { readdirSync, rmSync, symlinkSync } from 'node:fs'
+import { chmodSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { nodeFileSystem } from '#src/host/index.js'
@@ -58,6 +58,58 @@ await t.test('on SMB they work, and keep others out', { skip: missingCompiler() 
   const archivers = new Archivers(workbench, server.endpoint, seededRandom(), [], { env })
   archivers.start()
   await waitFor('a snapshot', () => archivers.log.includes('saved a full snapshot'), { detail: () => archivers.log })
+})
+
+await t.test('on NFS 4 a lock keeps other machines out', { skip: missingCompiler() }, async (t) => {
+  const workbench = new Workbench(t)
+  const env = environmentWith(workbench, { NFS: 'a' })
+  const directory = workbench.directory()
+  const path = join(directory, 'lock')
+  writeFileSync(path, '')
+  const program = (code: string): string[] => [
+    '--input-type=module',
+    '-e',
+    `import { openSync } from 'node:fs'
+    import { lockFile } from ${JSON.stringify(import.meta.resolve('#src/host/file-lock.js'))}
+    import { lockOpenFile } from ${JSON.stringify(import.meta.resolve('#src/host/libc.js'))}
+    const path = ${JSON.stringify(path)}
+    const lock = (path) => lockFile(path).then(() => 'locked', (error) => error.name)
+    ${code}`,
+  ]
+  const fromAfar = (outcome: string): string =>
+    execFileSync(process.execPath, program(`process.stdout.write(${outcome})`), {
+      env: { ...env, NFS: 'b' },
+      encoding: 'utf8',
+    })
+  const holding = async (outcome: string, check: () => void): Promise<void> => {
+    const holder = workbench.spawn(process.execPath, program(`console.log(${outcome}); setInterval(() => {}, 1000)`), {
+      env,
+    })
+    await waitFor('the outcome', () => holder.stdout !== '', { detail: () => holder.stderr })
+    t.equal(holder.stdout, 'locked\n', outcome)
+    check()
+    await holder.kill()
+  }
+  const [own, ofLastRelease] = ['await lock(path)', "lockOpenFile(openSync(path, 'r'))"]
+  await holding(own, () => t.strictSame([fromAfar(own), fromAfar(ofLastRelease)], ['FileLocked', 'held']))
+  await holding(ofLastRelease, () => t.equal(fromAfar(own), 'FileLocked'))
+  t.equal(fromAfar(`await lock(${JSON.stringify(directory)})`), 'locked', 'a directory cannot be opened for writing')
+  chmodSync(directory, 0o755)
+  chmodSync(path, 0o444)
+  // The first call loads the binding, while the process may still read it.
+  const asReader = `(lockOpenFile(-1), process.getuid() || process.seteuid(65534), ${own})`
+  await holding(asReader, () => (chmodSync(path, 0o644), t.equal(fromAfar(own), 'FileLocked')))
+
+  const server = await workbench.start('quorate', { env })
+  await workbench.own(new GrpcClient(server.endpoint)).call('KV/Put', { key: Buffer.from('k') })
+  const log = join(server.options.dataDir, 'member/wal')
+  const segment = join(
+    log,
+    readdirSync(log).findLast((name) => name.endsWith('.wal'))!,
+  )
+  t.equal(fromAfar(`await lock(${JSON.stringify(segment)})`), 'FileLocked', 'the log of a member')
+  await server.kill()
+  await server.restart()
 })
 
 await t.test('at its quota a member raises NOSPACE, serves, and recovers', { skip: missingCompiler() }, async (t) => {

@@ -9,6 +9,7 @@ import { watchKeyFile } from '../../../storage/encryption/index.js'
 import {
   EARLY_LOGGING,
   steerCollector,
+  listen,
   logRuntimeWarnings,
   nodeFileSystem,
   onStopSignal,
@@ -159,9 +160,7 @@ const serveMetrics = async (
   const edge = createEdge({ clock: systemClock, logger, metrics })
   const server = createServer(guardRequests(edge, refusingForeignPages(logger, pages)))
   server.on('connection', (socket) => withTcpProbes(socket))
-  await new Promise<void>((resolve, reject) => {
-    server.once('error', reject)
-    server.listen(Number(port), hostname, resolve)
-  })
+  await listen(server, { host: hostname, port: Number(port) })
+  server.on('error', (error) => logger.warn('failed to accept a connection', { error }))
   return server
 }

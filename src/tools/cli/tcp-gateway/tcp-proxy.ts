@@ -3,8 +3,8 @@
 import { type AddressInfo, type Server, type Socket, connect, createServer } from 'node:net'
 import { errorCode, errorText } from '../../../base/index.js'
 import { type Clock, type Logger, type Timer, schedulerOf } from '../../../env/index.js'
-import { withTcpProbes } from '../../../host/index.js'
-import { LISTEN_BACKLOG, ThrottledSocketReader, socketLookup } from '../../../net/index.js'
+import { listen, withTcpProbes } from '../../../host/index.js'
+import { ThrottledSocketReader, socketLookup } from '../../../net/index.js'
 import type { EndpointPool, PooledEndpoint } from './endpoint-pool.js'
 
 export interface TcpProxyOptions {
@@ -45,14 +45,8 @@ export class TcpProxy {
 
   /** Resolves with the port when clients can connect. Rejects with the system's error. */
   async open(host: string, port: number): Promise<number> {
-    await new Promise<void>((resolve, reject) => {
-      this.#server.once('error', reject)
-      this.#server.listen({ host, port, backlog: LISTEN_BACKLOG }, () => {
-        this.#server.removeListener('error', reject)
-        this.#server.on('error', (error) => this.#options.logger.warn('failed to accept a connection', { error }))
-        resolve()
-      })
-    })
+    await listen(this.#server, { host, port })
+    this.#server.on('error', (error) => this.#options.logger.warn('failed to accept a connection', { error }))
     this.#retry = this.#options.clock.every(this.#options.retryDelayMs, () => this.#retryFailed())
     return (this.#server.address() as AddressInfo).port
   }
