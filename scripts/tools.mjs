@@ -41,6 +41,7 @@ const SCRIPTS = {
 /** Debian packages whose name differs from the program's. */
 const PACKAGES = {
   cc: 'gcc',
+  certutil: 'libnss3-tools',
   flock: 'util-linux',
   h2load: 'nghttp2-client',
   initdb: 'postgresql',
