@@ -1,18 +1,14 @@
 // Maps the key of each live row to its *locator*: a value file and a record number. Views read the rows in key order.
 
-import sortedBtree from 'sorted-btree'
 import { type Key, keyOf } from '../../base/index.js'
 import type { BackendSlice, BufferAllocator } from '../../env/index.js'
 import type { Row } from './file-format.js'
+import { LocatorTable } from './locator-table.js'
 import type { ValueFile } from './value-file.js'
 import { THRESHOLDS } from '../thresholds.js'
 
-const BTree = sortedBtree.default
-type Tree = InstanceType<typeof BTree<Key, number>>
-
 /** A locator is stored as one number: the file's number times this, plus the record's. No batch has so many rows. */
 const RECORDS_MAX = 2 ** 22
-const NODE_KEYS = 64
 /** Sorts after every key. */
 const END = '\u0100' as Key
 /**
@@ -37,47 +33,46 @@ interface Run {
 export class Locators {
   /** Files by number, oldest first. */
   readonly files: Map<number, ValueFile>
-  readonly #tree: Tree
+  readonly #table: LocatorTable
 
-  constructor(files = new Map<number, ValueFile>(), tree: Tree = new BTree(undefined, compareKeys, NODE_KEYS)) {
+  constructor(files = new Map<number, ValueFile>(), table = new LocatorTable()) {
     this.files = files
-    this.#tree = tree
+    this.#table = table
   }
 
   get(key: Key): Locator | undefined {
-    const locator = this.#tree.get(key)
+    const locator = this.#table.get(key)
     return locator === undefined ? undefined : this.#decode(locator)
   }
 
   set(key: Key, file: ValueFile, record: number): void {
-    this.#tree.set(key, file.number * RECORDS_MAX + record)
+    this.#table.set(key, file.number * RECORDS_MAX + record)
   }
 
   delete(key: Key): void {
-    this.#tree.delete(key)
+    this.#table.delete(key)
   }
 
   /** Returns a copy that shares memory with this object until one of them changes. */
   clone(): Locators {
-    return new Locators(new Map(this.files), this.#tree.clone())
+    return new Locators(new Map(this.files), this.#table.clone())
   }
 
-  /** Yields the locators of `[lo, hi)` in key order, some at a time. */
+  /** Yields the locators of `[lo, hi)` in key order, some at a time. They must not change meanwhile. */
   *between(lo: Key, hi: Key): Generator<Locator[]> {
-    for (let from = lo; from < hi;) {
-      const pairs = this.#tree.getRange(from, hi, false, THRESHOLDS.viewStepRows)
-      if (pairs.length === 0) return
-      yield pairs.map((pair) => this.#decode(pair[1]))
-      from = `${pairs.at(-1)![0]}\0` as Key
+    let step: Locator[] = []
+    for (const locator of this.#table.between(lo, hi)) {
+      if (step.push(this.#decode(locator)) < THRESHOLDS.viewStepRows) continue
+      yield step
+      step = []
     }
+    if (step.length > 0) yield step
   }
 
   #decode(locator: number): Locator {
     return { file: this.files.get(Math.floor(locator / RECORDS_MAX))!, record: locator % RECORDS_MAX }
   }
 }
-
-const compareKeys = (a: Key, b: Key): number => (a < b ? -1 : a === b ? 0 : 1)
 
 /** The rows in the value files as of one point in time. Their files stay until it is closed. */
 export class ValueView {
