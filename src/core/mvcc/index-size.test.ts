@@ -3,8 +3,16 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import t, { type Test } from 'tap'
 import { type Key, keyOf } from '../../base/index.js'
+import { silentLogger } from '../../env/index.js'
+import { nodeFileSystem, unsyncedFileSystem } from '../../host/index.js'
+import { openDiskStore } from '../../storage/index.js'
+import { HandClock } from '#support/env.js'
+import { temporaryDirectory } from '#support/host.js'
+import { SURVIVOR_COUNT_BYTES } from './compaction/survivor-counts.js'
 import { type IndexSize, indexSize } from './index-size.js'
 import { KeyIndex } from './keys/key-index.js'
+import { RevisionLog } from './log/revision-log.js'
+import { revisionKey } from './revision-key.js'
 
 setFlagsFromString('--expose-gc')
 const collect = runInNewContext('gc') as () => void
@@ -55,3 +63,24 @@ for (const revision of [1, 5e9]) {
     async (t) => checkEstimate(t, revision),
   )
 }
+
+void t.test('the estimate of chunks is within a fifth of the real memory, of which little is heap', async (t) => {
+  const [fs, clock] = [unsyncedFileSystem(nodeFileSystem()), new HandClock({ turns: 'process' })]
+  const value = Buffer.of()
+  const backend = await openDiskStore(temporaryDirectory(t), { fs, clock, logger: silentLogger, hintOf: () => value })
+  const log = new RevisionLog(backend, 0)
+  const sizesAfter = async (batches: number): Promise<[IndexSize, IndexSize]> => {
+    for (let batch = 0; batch < batches; batch++) {
+      const mains = Array.from({ length: 1000 }, (_, i) => log.chunkCount + i)
+      for (const main of mains) log.adopt(main, 0, 1, 0, 0, 0)
+      await backend.write(mains.map((main) => ({ bucket: 'key', key: revisionKey(main, 0), value })))
+    }
+    return [indexSize(new KeyIndex(), log, { size: 0, attachedKeys: 0 }), realSize()]
+  }
+  const [before, after] = [await sizesAfter(20), await sizesAfter(60)]
+  const perChunk = (part: keyof IndexSize): number[] => after.map((size, i) => (size[part] - before[i]![part]) / 60_000)
+  const [estimate, real] = perChunk('bytes') as [number, number]
+  t.ok(Math.abs((estimate - SURVIVOR_COUNT_BYTES) / real - 1) < 0.2, `${estimate} bytes estimated, ${real} real`)
+  t.ok(perChunk('heapBytes')[1]! < 30, `heap: ${perChunk('heapBytes').join(' estimated, ')} real`)
+  await backend.close()
+})

@@ -31,8 +31,10 @@ const GENERATIONS_BYTES = 52
 const BOXED_REVISIONS_BYTES = 2 * 16
 /** Size of a tombstone in a chunk, without its key: offset entry, revision key, and the key's tag and length. */
 export const TOMBSTONE_BYTES = 4 + 18 + 3
-/** Heap per chunk: its directory entry with the digest, and the backend's locator of its row. */
-const CHUNK_HEAP_BYTES = 182
+/** Offset of a chunk's row in its value file, and its part in the objects of pages. */
+const CHUNK_HEAP_BYTES = 14
+/** A chunk's record, its slot in the directory, and the backend's locator of its row. */
+const CHUNK_PAGE_BYTES = 32 + 14 + 30
 const LEASE_BYTES = 480
 const LEASED_KEY_BYTES = 120
 
@@ -52,6 +54,8 @@ export function indexSize({ records }: KeyIndex, log: Pick<RevisionLog, 'chunkCo
     leases.attachedKeys * LEASED_KEY_BYTES
   // Always include the memory of a compaction's `SurvivorCounts`, so that it can run when the index is at its limit.
   const bufferBytes =
-    records.size * KEY_PAGE_BYTES + records.chains.usedBytes + Math.ceil(chunks * SURVIVOR_COUNT_BYTES)
+    records.size * KEY_PAGE_BYTES +
+    records.chains.usedBytes +
+    Math.ceil(chunks * (CHUNK_PAGE_BYTES + SURVIVOR_COUNT_BYTES))
   return { bytes: heapBytes + bufferBytes, heapBytes }
 }

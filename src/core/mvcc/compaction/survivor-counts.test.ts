@@ -2,7 +2,6 @@
 import t from 'tap'
 import { KeyIndex } from '../keys/key-index.js'
 import { ChunkBuilder } from '../log/chunk.js'
-import { Chunk } from '../log/chunk-directory.js'
 import { RevisionLog } from '../log/revision-log.js'
 import { runStepsToEnd } from '../slices.js'
 import { SurvivorCounts } from './survivor-counts.js'
@@ -24,7 +23,7 @@ function merge(log: RevisionLog, pos: number): void {
   const builder = new ChunkBuilder()
   for (const view of [log.chunkAt(pos)!.view!, log.chunkAt(pos + 1)!.view!])
     builder.add(view.bytes, view.start(0), view.end(0), false)
-  const chunk = new Chunk(log.chunkAt(pos)!.main, 0)
+  const chunk = log.createChunk(log.chunkAt(pos)!.main, 0)
   log.setRow(chunk, builder.build())
   log.replace(pos, 2, [chunk])
 }

@@ -1,7 +1,7 @@
 // One pass over the chunks: hashes their revisions, drops dead chunks, and rewrites others without their dead
 // revisions. It reads no chunk that has a digest (../log/digest.ts) and keeps all of its revisions, or none.
 
-import { Chunk } from '../log/chunk-directory.js'
+import type { Chunk } from '../log/chunk-directory.js'
 import {
   CHUNK_BYTES,
   CHUNK_ENTRY_BYTES,
@@ -231,7 +231,8 @@ class Rewrite {
   readonly #builder = new ChunkBuilder()
   #sources: Chunk[] = []
   #results: Chunk[] = []
-  #open: Chunk | undefined
+  /** First revision of the chunk that is being built. */
+  #open: Pick<Chunk, 'main' | 'sub'> | undefined
   #gone = 0
   changedBytes = 0
 
@@ -247,7 +248,7 @@ class Rewrite {
       if (isDead(dead, i)) continue
       const bytes = view.end(i) - view.start(i) + CHUNK_ENTRY_BYTES
       if (this.#open !== undefined && this.#builder.rowBytes + bytes > CHUNK_BYTES) this.#close(this.#open)
-      this.#open ??= new Chunk(view.main(i), view.sub(i))
+      this.#open ??= { main: view.main(i), sub: view.sub(i) }
       this.#builder.add(view.bytes, view.start(i), view.end(i), view.tombstone(i))
     }
   }
@@ -277,7 +278,8 @@ class Rewrite {
     return pos
   }
 
-  #close(chunk: Chunk): void {
+  #close({ main, sub }: Pick<Chunk, 'main' | 'sub'>): void {
+    const chunk = this.#log.createChunk(main, sub)
     this.#log.setRow(chunk, this.#builder.build(this.#log.takeRow))
     this.#results.push(chunk)
     this.changedBytes += chunk.rowBytes

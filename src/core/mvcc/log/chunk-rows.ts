@@ -8,7 +8,8 @@
 import { poison } from '../../../base/index.js'
 import { type Backend, type BufferAllocator, fetchRow } from '../../../env/index.js'
 import { CHUNK_BYTES, ChunkView, SMALL_CHUNK_BYTES } from './chunk.js'
-import { type Chunk, ChunkCache } from './chunk-directory.js'
+import { ChunkCache } from './chunk-cache.js'
+import type { Chunk, ResidentRow } from './chunk-directory.js'
 import { CorruptStore } from '../corrupt-store.js'
 import { LongReadQueue } from './long-read-queue.js'
 import type { ReadBackOff } from './read-back-off.js'
@@ -51,8 +52,8 @@ export class ChunkRows {
   #largeScratch: WeakRef<Uint8Array> | undefined
   /** Only in tests: the buffer of the last read. The next read poisons it, to expose callers that still use it. */
   #lent: Uint8Array | undefined
-  /** Fetches in progress, which readers of the same row share. */
-  readonly #fetches = new Map<Chunk, Promise<ChunkView>>()
+  /** Fetches in progress by `Chunk.serial`, which readers of the same row share. */
+  readonly #fetches = new Map<number, Promise<ChunkView>>()
 
   /** `cacheBytes` limits the tables, and the rows kept in memory only because they were read or written. */
   constructor(backend: Backend, cacheBytes: number, memory: RowMemory, storeBytes: () => number) {
@@ -96,27 +97,33 @@ export class ChunkRows {
   }
 
   /** Gives a chunk a new row, frozen, which stays in memory until `written`. */
-  set(chunk: Chunk, row: Uint8Array): void {
-    this.#fetches.delete(chunk)
-    this.#cache.remove(chunk)
-    this.#tables.remove(chunk)
+  set(chunk: Chunk, row: Uint8Array): ResidentRow {
+    this.#fetches.delete(chunk.serial)
+    this.#forget(chunk)
     chunk.rowBytes = row.length
-    chunk.view = new ChunkView(row)
+    const resident = chunk.hold(new ChunkView(row))
     // Build no value table for a small row: the next write is likely to extend the row, which drops the table.
-    if (row.length >= SMALL_CHUNK_BYTES) this.#addTable(chunk, chunk.view)
+    if (row.length >= SMALL_CHUNK_BYTES) this.#addTable(chunk, resident.view)
+    return resident
   }
 
-  /** Reports that the backend has the row of a chunk, and no longer reads it. */
-  written(chunk: Chunk): void {
-    if (!chunk.dropped) this.#cache.add(chunk, 'written')
-    else if (chunk.view !== undefined) this.memory.letGo(chunk.view)
+  /** Reports that the backend has a row, and no longer reads it. */
+  written(row: ResidentRow): void {
+    if (row.chunk.dropped) this.memory.letGo(row.view)
+    else this.#cache.add(row, 'written')
   }
 
   /** Forgets a chunk that leaves the directory. */
   drop(chunk: Chunk): void {
-    this.#cache.remove(chunk)
+    this.#forget(chunk)
+    const { row } = chunk
+    if (row?.batch === 0) this.memory.letGo(row.view)
+  }
+
+  #forget(chunk: Chunk): void {
+    const { row } = chunk
+    if (row !== undefined) this.#cache.remove(row)
     this.#tables.remove(chunk)
-    if (chunk.batch === 0 && chunk.view !== undefined) this.memory.letGo(chunk.view)
   }
 
   /**
@@ -176,18 +183,18 @@ export class ChunkRows {
    */
   async fetch(chunk: Chunk, cached = false, isBrief = false): Promise<ChunkView> {
     // A row above `CHUNK_BYTES` never shares a read buffer, because readers retain its value without copying it.
-    const fetching = this.#fetches.get(chunk) ?? this.#fetchRow(chunk, isBrief && chunk.rowBytes <= CHUNK_BYTES)
-    this.#fetches.set(chunk, fetching)
+    const fetching = this.#fetches.get(chunk.serial) ?? this.#fetchRow(chunk, isBrief && chunk.rowBytes <= CHUNK_BYTES)
+    this.#fetches.set(chunk.serial, fetching)
     const { rowBytes } = chunk
     try {
       const view = await fetching
       // Cache nothing if the chunk changed during the fetch. A row changes only by growing, so its size reveals that.
-      if (chunk.rowBytes !== rowBytes || chunk.dropped) return view
+      if (chunk.dropped || chunk.rowBytes !== rowBytes) return view
       this.#addTable(chunk, view)
       if (chunk.view === undefined && this.#admits(chunk, cached, true)) this.#keep(chunk, view.bytes)
       return view
     } finally {
-      if (this.#fetches.get(chunk) === fetching) this.#fetches.delete(chunk)
+      if (this.#fetches.get(chunk.serial) === fetching) this.#fetches.delete(chunk.serial)
     }
   }
 
@@ -196,7 +203,7 @@ export class ChunkRows {
    * enter the cache (`cached`), is on its way already, or the value cannot be read alone.
    */
   fetchValue(chunk: Chunk, main: number, sub: number, cached: boolean): Promise<Uint8Array> | undefined {
-    if (this.#admits(chunk, cached, true) || this.#fetches.has(chunk)) return undefined
+    if (this.#admits(chunk, cached, true) || this.#fetches.has(chunk.serial)) return undefined
     const entry = this.#tables.find(chunk, main, sub)
     if (entry < 0) return undefined
     const part = this.#tables.partOf(chunk, entry)
@@ -215,8 +222,11 @@ export class ChunkRows {
 
   #tryRow(chunk: Chunk, isUsed: boolean, isOwned: boolean): ChunkView | undefined {
     if (poison !== undefined) this.#nextLoan(undefined)
-    if (isUsed) chunk.used = true
-    if (chunk.view !== undefined) return chunk.view
+    const { row } = chunk
+    if (row !== undefined) {
+      if (isUsed) row.used = true
+      return row.view
+    }
     const scratch = isOwned ? undefined : this.#scratchFor(chunk)
     if (poison !== undefined) this.#nextLoan(scratch)
     if (this.blocking?.begin() === false) return undefined
@@ -250,13 +260,12 @@ export class ChunkRows {
    * a whole row costs as much as six values, and scattered reads would pay that each time. Unused rows age out.
    */
   #admits(chunk: Chunk, cached: boolean, isFetched = false): boolean {
-    return cached && (!this.readsValues || this.#cache.hasRoomFor(chunk, isFetched))
+    return cached && (!this.readsValues || this.#cache.hasRoomFor(chunk.rowBytes, isFetched))
   }
 
   /** Caches a copy of `row`. A row above `CHUNK_BYTES` is taken over without a copy. */
   #keep(chunk: Chunk, row: Uint8Array): void {
-    chunk.view = new ChunkView(row.length > CHUNK_BYTES ? row : this.memory.copy(row))
-    this.#cache.add(chunk, 'read')
+    this.#cache.add(chunk.hold(new ChunkView(row.length > CHUNK_BYTES ? row : this.memory.copy(row))), 'read')
   }
 
   #addTable(chunk: Chunk, row: ChunkView): void {

@@ -26,9 +26,10 @@ export class ReadAhead {
   readonly #backend: Backend
   readonly #lastMain: number
   /**
-   * Fetched rows. A stale row is never used: a replaced chunk is another object, and an extended one has another size.
+   * Fetched rows by `Chunk.serial`. A stale row is never used: a replaced chunk has another serial number, and an
+   * extended one another size.
    */
-  #rows = new Map<Chunk, ChunkView>()
+  #rows = new Map<number, ChunkView>()
   /** Buffers that scans have read into, and buffers that are free for reuse. */
   #usedSlabs: Uint8Array[] = []
   readonly #freeSlabs: Uint8Array[] = []
@@ -77,12 +78,12 @@ export class ReadAhead {
   }
 
   #fetched(chunk: Chunk): ChunkView | undefined {
-    const view = this.#rows.get(chunk)
+    const view = this.#rows.get(chunk.serial)
     return view?.bytes.length === chunk.rowBytes ? view : undefined
   }
 
   #maybeScan(pos: number, isNeeded: (pos: number) => boolean): void {
-    const kept = new Map<Chunk, ChunkView>()
+    const kept = new Map<number, ChunkView>()
     const wanted: Chunk[] = []
     for (let i = 0, bytes = 0; i < WINDOW_CHUNKS && bytes < WINDOW_BYTES; i++) {
       if (wanted.length === 0 && (2 * i >= WINDOW_CHUNKS || 2 * bytes >= WINDOW_BYTES)) return
@@ -90,7 +91,7 @@ export class ReadAhead {
       if (chunk === undefined || chunk.main > this.#lastMain) break
       bytes += chunk.rowBytes
       const view = this.#fetched(chunk)
-      if (view !== undefined) kept.set(chunk, view)
+      if (view !== undefined) kept.set(chunk.serial, view)
       else if (this.#isCold(chunk) && isNeeded(pos + i)) wanted.push(chunk)
     }
     if (wanted.length === 0) return
@@ -134,7 +135,7 @@ export class ReadAhead {
         scannedBytes += value.length
         const row = wanted[next]
         if (row === undefined || keyOf(key) !== keyOf(row.key) || value.length !== row.bytes) continue
-        this.#rows.set(row.chunk, new ChunkView(value))
+        this.#rows.set(row.chunk.serial, new ChunkView(value))
         next++
       }
       // Bound the scan: between two wanted chunks may lie any number of rows whose deletion is not committed yet.

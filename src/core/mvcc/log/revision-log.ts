@@ -14,7 +14,7 @@ import {
   SINGLE_PUT_HEADER_BYTES,
   SMALL_CHUNK_BYTES,
 } from './chunk.js'
-import { Chunk, ChunkDirectory } from './chunk-directory.js'
+import { type Chunk, ChunkDirectory, type ResidentRow } from './chunk-directory.js'
 import { ChunkRows } from './chunk-rows.js'
 import { CorruptStore } from '../corrupt-store.js'
 import { digestNewRow, EMPTY_DIGEST } from './digest.js'
@@ -30,7 +30,7 @@ const REVISION_BYTES = CHUNK_ENTRY_BYTES + TOMBSTONE_KEY_BYTES
 
 interface WrittenBatch {
   readonly batch: number
-  readonly chunks: readonly Chunk[]
+  readonly rows: readonly ResidentRow[]
   readonly bytes: number
 }
 
@@ -49,7 +49,7 @@ export class RevisionLog {
 
   /** Row changes for the next batch, by bucket and row key: only the last change of a row counts. */
   #queued = new Map<string, BackendRow>()
-  #queuedChunks: Chunk[] = []
+  #queuedChunks: ResidentRow[] = []
   #queuedBytes = 0
   /** Batches handed to the owner and not yet reported as flushed, oldest first. */
   readonly #writing: WrittenBatch[] = []
@@ -111,7 +111,7 @@ export class RevisionLog {
   /** Frees the cached rows and spare memory that were not used since the last call. Called in a turn of its own. */
   ageCaches(): void {
     // Keep the last row cached even if writes are rare: they can extend it only while it is in memory.
-    const { last } = this.#directory
+    const last = this.#directory.rowAt(this.chunkCount - 1)
     if (last !== undefined) last.used = true
     this.rows.age()
     this.pageLists.age()
@@ -160,9 +160,7 @@ export class RevisionLog {
     this.#loneRow = undefined
     this.pack()
     writeSinglePutHeader(row, main, sub)
-    const chunk = new Chunk(main, sub)
-    this.#directory.append(chunk)
-    this.setRow(chunk, row)
+    this.setRow(this.#directory.append(main, sub), row)
   }
 
   /** Packs the tail into chunks, so that all revisions can be walked. */
@@ -180,10 +178,7 @@ export class RevisionLog {
         this.#close(open)
         open = undefined
       }
-      if (open === undefined) {
-        open = new Chunk(revision.main, revision.sub)
-        this.#directory.append(open)
-      }
+      open ??= this.#directory.append(revision.main, revision.sub)
       this.#builder.addRevision(revision.main, revision.sub, revision.tombstone, revision.kv)
     }
     if (open !== undefined) this.#close(open)
@@ -196,26 +191,31 @@ export class RevisionLog {
    * row again among newer ones (docs/internals/storage.md).
    */
   #reopenLast(isFull: boolean): Chunk | undefined {
-    const last = this.#directory.last
-    if (last?.view === undefined || last.rowBytes >= SMALL_CHUNK_BYTES) return undefined
-    if (last.batch !== this.nextBatch && (isFull || last.rowBytes + this.#tailRowBytes() > CHUNK_BYTES))
+    const last = this.#directory.rowAt(this.chunkCount - 1)
+    if (last === undefined || last.chunk.rowBytes >= SMALL_CHUNK_BYTES) return undefined
+    if (last.batch !== this.nextBatch && (isFull || last.chunk.rowBytes + this.#tailRowBytes() > CHUNK_BYTES))
       return undefined
     const { view } = last
     for (let i = 0; i < view.count; i++) this.#builder.add(view.bytes, view.start(i), view.end(i), view.tombstone(i))
-    return last
+    return last.chunk
   }
 
   #close(chunk: Chunk): void {
     this.setRow(chunk, this.#builder.build(this.takeRow))
   }
 
+  /** Returns a chunk for `setRow` and then `replace`. */
+  createChunk(main: number, sub: number): Chunk {
+    return this.#directory.create(main, sub)
+  }
+
   /** Sets the row of a chunk in the directory and queues it for writing. `row` becomes frozen. */
   setRow(chunk: Chunk, row: Uint8Array): void {
     this.#rowBytes += row.length - chunk.rowBytes + (chunk.rowBytes === 0 ? REVISION_KEY_BYTES : 0)
-    this.rows.set(chunk, row)
-    if (chunk.batch !== this.nextBatch) this.#queuedChunks.push(chunk)
-    chunk.batch = this.nextBatch
-    this.queueRow('key', revisionKey(chunk.main, chunk.sub), row, digestNewRow(chunk, chunk.view!))
+    const resident = this.rows.set(chunk, row)
+    if (resident.batch !== this.nextBatch) this.#queuedChunks.push(resident)
+    resident.batch = this.nextBatch
+    this.queueRow('key', revisionKey(chunk.main, chunk.sub), row, digestNewRow(chunk, resident.view))
   }
 
   /** Replaces `count` chunks from `pos` on by others that already have their rows, and deletes the old rows. */
@@ -275,7 +275,7 @@ export class RevisionLog {
       if (value === undefined) sink.delete(bucket, key)
       else sink.put(bucket, key, value, valueCrc)
     }
-    this.#writing.push({ batch: this.#batch, chunks: this.#queuedChunks, bytes: this.#queuedBytes })
+    this.#writing.push({ batch: this.#batch, rows: this.#queuedChunks, bytes: this.#queuedBytes })
     this.#writingBytes += this.#queuedBytes
     this.#queued = new Map()
     this.#queuedChunks = []
@@ -291,10 +291,10 @@ export class RevisionLog {
     while (this.#writing.length > 0 && this.#writing[0]!.batch <= batch) {
       const written = this.#writing.shift()!
       this.#writingBytes -= written.bytes
-      for (const chunk of written.chunks) {
-        if (chunk.batch !== written.batch) continue
-        chunk.batch = 0
-        this.rows.written(chunk)
+      for (const row of written.rows) {
+        if (row.batch !== written.batch) continue
+        row.batch = 0
+        this.rows.written(row)
       }
     }
     // Reclaim last, so that the next batch reuses the rows of this one. Otherwise two batches would lie idle.
@@ -306,11 +306,10 @@ export class RevisionLog {
    * order, by a restore.
    */
   adopt(main: number, sub: number, bytes: number, deadCount: number, deadBytes: number, deadRowBytes: number): void {
-    const chunk = new Chunk(main, sub)
+    const chunk = this.#directory.append(main, sub)
     chunk.rowBytes = bytes
     this.#rowBytes += bytes + REVISION_KEY_BYTES
     this.#countDead(chunk, deadCount, deadBytes, deadRowBytes)
-    this.#directory.append(chunk)
   }
 
   // Reading
@@ -353,14 +352,15 @@ export class RevisionLog {
       const kv = cached ? this.tryRead(main, subs[i]!) : this.tryBorrow(main, subs[i]!)
       return cached || kv === undefined ? kv : copyBytes(kv)
     })
-    const cold = new Map<Chunk, number[]>()
+    const cold = new Map<number, number[]>()
     for (const [i, kv] of kvs.entries()) {
       if (kv !== undefined) continue
-      const chunk = this.chunkOf(mains[i]!, subs[i]!)
-      if (cold.get(chunk)?.push(i) === undefined) cold.set(chunk, [i])
+      const place = this.placeOf(mains[i]!, subs[i]!)
+      if (cold.get(place)?.push(i) === undefined) cold.set(place, [i])
     }
-    const reads = [...cold].map(([chunk, all]) => {
+    const reads = [...cold.values()].map((all) => {
       const first = all[0]!
+      const chunk = this.chunkOf(mains[first]!, subs[first]!)
       const alone = all.length === 1 ? this.rows.fetchValue(chunk, mains[first]!, subs[first]!, cached) : undefined
       if (alone !== undefined) return alone.then((kv) => void (kvs[first] = kv))
       return this.rows.fetch(chunk, cached).then((view) => {
@@ -403,11 +403,10 @@ export class RevisionLog {
       return true
     }
     found.place = this.placeOf(main, sub)
-    const chunk = this.#directory.at(found.place - 1)
-    const view = chunk?.view
-    if (chunk === undefined || view === undefined) return false
-    if (cached) chunk.used = true
-    this.#place(view, main, sub, found)
+    const row = this.#directory.rowAt(found.place - 1)
+    if (row === undefined) return false
+    if (cached) row.used = true
+    this.#place(row.view, main, sub, found)
     return true
   }
 

@@ -21,7 +21,7 @@
 import { crc32 } from '@node-rs/crc32'
 import type { Backend, RowPart } from '../../../env/index.js'
 import { CHUNK_BYTES, type ChunkView } from './chunk.js'
-import type { Chunk, TablePage } from './chunk-directory.js'
+import type { Chunk } from './chunk-directory.js'
 import { revisionKey } from '../revision-key.js'
 
 const COUNT_AT = 8
@@ -34,16 +34,27 @@ const ENTRY_BYTES = 14
 const MAIN_END = 2 ** 32
 const SUB_END = 2 ** 16
 
+/** Highest number of a page. None is used twice, or a chunk could take another's table for its own. */
+const NUMBER_MAX = 2 ** 31 - 1
 const PAGE_BYTES_MAX = 64 * 1024
 /** Size of a new page as a fraction of all existing pages, so that a small store or a small limit gets small pages. */
 const PAGE_PART = 1 / 8
 /** A page is dropped when less than this part of its tables is in use. */
 const LIVE_PART_MIN = 1 / 4
 
+/** Memory that holds the tables of some chunks. */
+interface TablePage {
+  readonly number: number
+  readonly view: DataView
+  usedBytes: number
+  liveBytes: number
+}
+
 export class ValueTables {
   readonly #backend: Backend
-  /** Oldest first. */
-  readonly #pages = new Set<TablePage>()
+  /** By number, oldest first. The chunks of a dropped page still have its number. */
+  readonly #pages = new Map<number, TablePage>()
+  #lastNumber = 0
   /** The page that takes the next table. */
   #open: TablePage | undefined
   #bytes = 0
@@ -66,10 +77,10 @@ export class ValueTables {
 
   /** Makes the table of a chunk from its present row, unless it has one. A row of one large value needs none. */
   add(chunk: Chunk, row: ChunkView): void {
-    if (this.#bytesMax === 0 || chunk.tablePage?.view !== undefined || row.bytes.length > CHUNK_BYTES) return
+    if (this.#bytesMax === 0 || this.#pages.has(chunk.tablePage) || row.bytes.length > CHUNK_BYTES) return
     const page = this.#pageFor(HEAD_BYTES + ENTRY_BYTES * row.count)
     if (page === undefined) return
-    const table = page.view!
+    const table = page.view
     const tableAt = page.usedBytes
     let at = tableAt + HEAD_BYTES
     for (let i = 0; i < row.count; i++) {
@@ -90,30 +101,31 @@ export class ValueTables {
     table.setUint16(tableAt + COUNT_AT, (at - tableAt - HEAD_BYTES) / ENTRY_BYTES, true)
     page.usedBytes = at
     page.liveBytes += at - tableAt
-    chunk.tablePage = page
+    chunk.tablePage = page.number
     chunk.tableAt = tableAt
   }
 
   /** Drops the table of a chunk whose row changes, or that leaves the directory. */
   remove(chunk: Chunk): void {
-    const page = chunk.tablePage
-    chunk.tablePage = undefined
-    if (page?.view === undefined) return
+    const page = this.#pages.get(chunk.tablePage)
+    chunk.tablePage = 0
+    if (page === undefined) return
     page.liveBytes -= HEAD_BYTES + ENTRY_BYTES * page.view.getUint16(chunk.tableAt + COUNT_AT, true)
     if (page.liveBytes < page.usedBytes * LIVE_PART_MIN) this.#drop(page)
   }
 
   /** Returns the offset of a put's table entry, or -1 if it has none. Pass it to `read` within this turn. */
   find(chunk: Chunk, main: number, sub: number): number {
-    const table = chunk.tablePage?.view
+    const table = this.#pages.get(chunk.tablePage)?.view
     if (table === undefined) return -1
+    const { tableAt } = chunk
     const wantedMain = main - chunk.main
     const wantedSub = wantedMain === 0 ? sub - chunk.sub : sub
     let lo = 0
-    let hi = table.getUint16(chunk.tableAt + COUNT_AT, true)
+    let hi = table.getUint16(tableAt + COUNT_AT, true)
     while (lo < hi) {
       const mid = (lo + hi) >>> 1
-      const at = chunk.tableAt + HEAD_BYTES + ENTRY_BYTES * mid
+      const at = tableAt + HEAD_BYTES + ENTRY_BYTES * mid
       const order = table.getUint32(at, true) - wantedMain || table.getUint16(at + SUB_AT, true) - wantedSub
       if (order === 0) return at
       if (order < 0) lo = mid + 1
@@ -124,12 +136,12 @@ export class ValueTables {
 
   /** Returns the size of an entry's KeyValue. */
   sizeOf(chunk: Chunk, entry: number): number {
-    return chunk.tablePage!.view!.getUint16(entry + SIZE_AT, true)
+    return this.#pages.get(chunk.tablePage)!.view.getUint16(entry + SIZE_AT, true)
   }
 
   /** Returns the place of an entry's KeyValue in its row. It outlasts the table. */
   partOf(chunk: Chunk, entry: number): RowPart {
-    const table = chunk.tablePage!.view!
+    const table = this.#pages.get(chunk.tablePage)!.view
     const start = table.getUint16(entry + START_AT, true)
     const checksum = table.getUint32(entry + CHECKSUM_AT, true)
     return { start, end: start + this.sizeOf(chunk, entry), isIntact: (bytes) => crc32(bytes) === checksum }
@@ -141,7 +153,7 @@ export class ValueTables {
    * tells whether it is corrupt, and reports it.
    */
   read(chunk: Chunk, entry: number, target: Uint8Array): boolean {
-    const table = chunk.tablePage!.view!
+    const table = this.#pages.get(chunk.tablePage)!.view
     const start = table.getUint16(entry + START_AT, true)
     let isRead = this.#readAt(table.getFloat64(chunk.tableAt, true) + start, target)
     if (!isRead) {
@@ -161,26 +173,31 @@ export class ValueTables {
 
   #pageFor(tableBytes: number): TablePage | undefined {
     const open = this.#open
-    if (open?.view !== undefined && open.usedBytes + tableBytes <= open.view.byteLength) return open
+    if (open !== undefined && open.usedBytes + tableBytes <= open.view.byteLength) return open
     const sizeBytes = Math.max(tableBytes, Math.min(Math.floor(this.#bytes * PAGE_PART), PAGE_BYTES_MAX))
-    if (sizeBytes > this.#bytesMax) return undefined
+    if (sizeBytes > this.#bytesMax || this.#lastNumber === NUMBER_MAX) return undefined
     this.#shrinkTo(this.#bytesMax - sizeBytes)
-    this.#open = { view: new DataView(new ArrayBuffer(sizeBytes)), usedBytes: 0, liveBytes: 0 }
-    this.#pages.add(this.#open)
+    this.#open = {
+      number: ++this.#lastNumber,
+      view: new DataView(new ArrayBuffer(sizeBytes)),
+      usedBytes: 0,
+      liveBytes: 0,
+    }
+    this.#pages.set(this.#lastNumber, this.#open)
     this.#bytes += sizeBytes
     return this.#open
   }
 
   #shrinkTo(bytesMax: number): void {
-    for (const page of this.#pages) {
+    for (const page of this.#pages.values()) {
       if (this.#bytes <= bytesMax) return
       this.#drop(page)
     }
   }
 
   #drop(page: TablePage): void {
-    this.#pages.delete(page)
-    this.#bytes -= page.view!.byteLength
-    page.view = undefined
+    this.#pages.delete(page.number)
+    this.#bytes -= page.view.byteLength
+    if (page === this.#open) this.#open = undefined
   }
 }
