@@ -4,7 +4,7 @@
 // writes each revision as a transaction. One write is in flight at a time, which keeps their order. A write whose outcome
 // is unknown ends the command, as in etcdctl: if it were repeated, the first one could still arrive after later changes.
 
-import { concatBytes, errorText } from '../../../base/index.js'
+import { concatBytes } from '../../../base/index.js'
 import {
   type Endpoint,
   EtcdError,
@@ -12,6 +12,7 @@ import {
   NO_HISTORY_POSITION,
   causeOf,
   checkNotRestored,
+  etcdErrorMessage,
   hasCode,
   historyPositionOf,
 } from '../../../client/index.js'
@@ -47,8 +48,6 @@ const BACKLOG_BYTES = 64 * 1024 * 1024
 const EVENT_BYTES = 1024
 /** A batch of existing keys ends at this size, far below the usual limit of a request. */
 const BATCH_BYTES = 256 * 1024
-/** Matches the refusals that a smaller batch may avoid. By text, because etcd's proxy drops their codes. */
-const TOO_MUCH = /too many operations|too large|larger than max|limit ".*" exceeded/
 /** Global flags that apply to both clusters, and those that the destination has with the prefix `dest-`. */
 const SHARED_FLAGS = [
   ...['command-timeout', 'dial-timeout', 'keepalive-time', 'keepalive-timeout'],
@@ -214,6 +213,10 @@ class Cluster {
   }
 }
 
+/** Tells whether a smaller batch may avoid a refusal. */
+const isTooMuch = (error: unknown): boolean =>
+  hasCode(error, 'RESOURCE_EXHAUSTED') || /too many operations|request is too large/.test(etcdErrorMessage(error))
+
 class Mirror {
   /** Number of keys and changes that the destination has. */
   copied = 0
@@ -268,7 +271,7 @@ class Mirror {
       if (count === 1) await this.#destination.call(KVService.methods.put, success[0]!.requestPut!)
       else await this.#destination.call(KVService.methods.txn, { success })
     } catch (error) {
-      if (count === 1 || !TOO_MUCH.test(errorText(error))) throw error
+      if (count === 1 || !isTooMuch((error as Error).cause)) throw error
       this.#batchMax = Math.floor(count / 2)
       return 0
     }
