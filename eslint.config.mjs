@@ -87,7 +87,7 @@ const pureFiles = [
   'src/core/{raft,lease,apply}/**/*.ts',
   'src/core/auth/!(passwords).ts',
   'src/core/mvcc/keys/*.ts',
-  'src/core/mvcc/{revision-key,log/chunk,log/chunk-directory,log/row-memory,log/tail}.ts',
+  'src/core/mvcc/{revision-key,log/chunk,log/chunk-cache,log/chunk-directory,log/row-memory,log/tail}.ts',
 ]
 const impurities = [
   ':function[async=true]',
