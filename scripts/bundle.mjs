@@ -47,6 +47,7 @@ const COMPACT = { minifyWhitespace: true, lineLimit: 500 }
 const SCRIPT_OPTIONS = {
   etcdctl: { isLate: true, plugins: [grpcClient] },
   health: { isLate: true },
+  mirror: { isLate: true, plugins: [grpcClient] },
   snapshot: { isLate: true },
   status: { isLate: true, plugins: [grpcClient] },
 }

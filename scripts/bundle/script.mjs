@@ -73,6 +73,7 @@ export const SCRIPTS = new Map([
   ['server', 'src/tools/cli/serve.ts'],
   ['etcdctl', 'src/tools/cli/etcdctl/commands.ts'],
   ['health', 'src/tools/cli/health.ts'],
+  ['mirror', 'src/tools/cli/etcdctl/make-mirror.ts'],
   ['snapshot', 'src/tools/cli/snapshot.ts'],
   ['status', 'src/tools/cli/status.ts'],
 ])

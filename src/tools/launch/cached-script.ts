@@ -37,6 +37,7 @@ export interface LoadedScript {
 
 type Checksum = (bytes: Uint8Array | string, before?: number) => number
 
+const LONG_RUN_MS = 3000
 const CHECKSUM_BYTES = 4
 /** V8's code begins with its magic number and hashes of its version, the source's length and its flags. */
 const V8_HEADER_BYTES = 16
@@ -63,10 +64,19 @@ export function loadServer(path: string): Exports {
   return exports
 }
 
-/** Loads commands, and saves a missing cache after one has succeeded, so that it has the code of a whole run. */
+/**
+ * Loads commands, and saves a missing cache when one has succeeded, so that it has the code of a whole run. Some run
+ * until a signal ends them, so it is saved after `LONG_RUN_MS` at the latest.
+ */
 export function loadCommands(path: string): Exports {
   const { exports, keep } = loadScript(path)
-  if (keep !== undefined) process.once('exit', (code) => code === 0 && keep())
+  if (keep === undefined) return exports
+  const onExit = (code: number): void => (code === 0 ? keep() : undefined)
+  process.once('exit', onExit)
+  setTimeout(() => {
+    process.off('exit', onExit)
+    keep()
+  }, LONG_RUN_MS).unref()
   return exports
 }
 

@@ -27,7 +27,7 @@ export const useCompiledCode = (env: NodeJS.ProcessEnv = process.env): void => {
 
 /** File name of a bundled script's code cache. Its temporary file has a dot and the process ID appended. */
 export const codeCacheFileName = (script: string, key: number): string => `${script}-${key.toString(16)}.code`
-const CODE_FILE = /^(?:server|etcdctl|health|snapshot|status|library)-[0-9a-f]{1,8}\.code(?:\.\d+)?$/
+const CODE_FILE = /^(?:server|etcdctl|health|mirror|snapshot|status|library)-[0-9a-f]{1,8}\.code(?:\.\d+)?$/
 /** Node.js makes a directory for each of its versions, with a file for each module. */
 const NODE_DIRECTORY = /^(?:v\d+\.\d+\.\d+[\w.-]*-\w+-)?[0-9a-f]{8}(?:-\d+)?$/
 const NODE_FILE = /^[0-9a-f]{8}(?:\.[0-9A-Za-z]{6})?$/

@@ -3,6 +3,7 @@ import { isAscii } from 'node:buffer'
 import { execFile } from 'node:child_process'
 import { cpSync, mkdirSync, readFileSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import t, { type Test } from 'tap'
 import { cleanEnvironment } from '../../support/child.js'
@@ -138,13 +139,8 @@ t.test('common commands load one script, and cache its code after a run that suc
   const { endpoint } = await workbench.start('quorate')
   for (const name of readdirSync(join(root, 'bundle')))
     if (name.endsWith('.js') && name !== 'main.js') rmSync(join(root, 'bundle', name))
-  const env = {
-    ...cleanEnvironment(),
-    NODE_COMPILE_CACHE: undefined,
-    NODE_DISABLE_COMPILE_CACHE: undefined,
-    XDG_CACHE_HOME: root,
-    ETCDCTL_ENDPOINTS: endpoint,
-  }
+  const { NODE_COMPILE_CACHE: _named, NODE_DISABLE_COMPILE_CACHE: _disabled, ...inherited } = cleanEnvironment()
+  const env = { ...inherited, XDG_CACHE_HOME: root, ETCDCTL_ENDPOINTS: endpoint }
   const run = (...args: string[]) => promisify(execFile)(process.execPath, [program, ...args], { env, cwd: root })
   const cached = (): string[] =>
     readdirSync(join(root, 'quorate')).flatMap((name) => /^\w+(?=-.*\.code$)/.exec(name) ?? [])
@@ -154,12 +150,18 @@ t.test('common commands load one script, and cache its code after a run that suc
   for (const args of [['get', 'k'], ['health'], ['snapshot', 'save', 'saved.db'], ['status']]) await run(...args)
   t.same(cached().sort(), ['etcdctl', 'health', 'snapshot', 'status'])
   await run('snapshot', 'restore', 'saved.db')
+
+  const mirror = workbench.spawn(process.execPath, [program, 'make-mirror', '--prefix=none/', endpoint], {
+    env,
+  })
+  while (mirror.running && !cached().includes('mirror')) await delay(50)
+  t.ok(mirror.running, 'a command that never ends has a cache too', { stderr: mirror.stderr })
 })
 
 t.test(
   'every position in a script fits into its table, and no built-in module is copied for each importer',
   async (t) => {
-    for (const name of ['server', 'etcdctl', 'health', 'snapshot', 'status']) {
+    for (const name of ['server', 'etcdctl', 'health', 'mirror', 'snapshot', 'status']) {
       const text = readFileSync(join(repositoryRoot, `bundle/${name}.cjs`), 'utf8')
       t.equal(text.split('\n').filter((line) => line.length >= 4096).length, 0, name)
       t.ok(isAscii(Buffer.from(text)), `${name} takes one byte for each character`)
