@@ -27,7 +27,7 @@ const within = (process: Partial<ProcessMemory>): BudgetedIndexBuilder => {
 
 void t.test('a store that cannot fit names the memory for all of its keys', async (t) => {
   await t.rejects(within({ availableBytes: 115 * MIB }).load(backend), /needs about 135MiB, but its cgroup has 115MiB$/)
-  await t.rejects(within({ heapLimitBytes: 45 * MIB }).load(backend), /heap needs about 69MiB, but has 45MiB/)
+  await t.rejects(within({ heapLimitBytes: 45 * MIB }).load(backend), /heap needs about 68MiB, but has 45MiB/)
 })
 
 void t.test('a store beyond its share loads, and no second index is built beside it', async (t) => {

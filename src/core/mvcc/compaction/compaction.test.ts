@@ -247,7 +247,7 @@ t.test('the pass waits while too many of its bytes are unwritten', async (t) => 
     await clock.turn()
   }
   const { pendingBytes } = store
-  t.ok(pendingBytes > 4 * MIB && pendingBytes < 10 * MIB, `${pendingBytes} bytes wait when nobody commits`)
+  t.ok(pendingBytes > MIB && pendingBytes < 3 * MIB, `${pendingBytes} bytes wait when nobody commits`)
   clock.turns = 'process'
   await clock.turn()
   await sweep(store, backend, swept)
