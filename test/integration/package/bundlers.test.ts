@@ -214,7 +214,7 @@ t.test('a copy of only the traced files, as in a standalone build of Next.js, ru
   symlinkSync(join(repositoryRoot, 'node_modules'), join(directory, 'node_modules'))
   const program = `import { startEtcd, startMember } from './bundle/index.js'
     await (await startMember({ dataDir: process.argv[2] })).close()
-    await startEtcd().then((etcd) => fetch(etcd.endpoint + '/ui').then((page) => console.log(page.status)).finally(() => etcd.close()))`
+    await startEtcd({ enableUi: true }).then((etcd) => fetch(etcd.endpoint + '/ui').then((page) => console.log(page.status)).finally(() => etcd.close()))`
   writeFileSync(join(directory, 'main.js'), program)
   t.equal(await node(directory, 'main.js', new Workbench(t).directory()), '200\n')
   rmSync(join(directory, 'bundle/member.js'))
