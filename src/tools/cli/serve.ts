@@ -76,7 +76,7 @@ export async function serve(args: readonly string[], onStop: OnStop = onStopSign
 
 async function run({ config, lines }: RunOutcome, onStop: OnStop, restartCode: number): Promise<void> {
   setUpProcess('etcd')
-  // Free the memory that is left over from a first start, which compiles every function for the code cache.
+  // Free the memory that is left over from compiling the script, or from reading or writing its code cache.
   trimHeap()
   let budget = new MemoryBudget(config, processMemory())
   const collector = steerCollector(() => budget)

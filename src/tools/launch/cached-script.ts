@@ -2,7 +2,7 @@
 // affects all other code in the process. The cache holds only functions that have run: V8 reads all of it into its heap.
 //
 //   SCRIPT-KEY.code   code, as V8 serialises it
-//                     u32 CRC-32C of the source and the code
+//                     u32 CRC-32 of the source and the code
 //
 // V8 checks its version, its flags and the length of the source, but neither the text of the source nor the code: with
 // a corrupt file it would crash. KEY separates installations, versions of Node.js and flags of V8.
@@ -37,6 +37,9 @@ export interface LoadedScript {
 
 type Checksum = (bytes: Uint8Array | string, before?: number) => number
 
+/** Modules that may have `crc32`. Node.js has it from 20.15 on. */
+const ADDON = '@node-rs/crc32'
+const BUILT_IN = 'node:zlib'
 const LONG_RUN_MS = 3000
 const CHECKSUM_BYTES = 4
 /** V8's code begins with its magic number and hashes of its version, the source's length and its flags. */
@@ -46,10 +49,11 @@ const V8_HEADER_BYTES = 16
  * Runs the file at `path`, which must not use `import()`. Its code cache is read from beside the file, where the
  * container image ships it, or else from `cacheDirectory`. A missing cache is written to `cacheDirectory` when the
  * caller calls `keep`. V8 accepts that cache only if none of its flags has changed meanwhile.
+ * `checksums` names the module that verifies the cache.
  */
-export function loadScript(path: string, env: NodeJS.ProcessEnv = process.env): LoadedScript {
+export function loadScript(path: string, env: NodeJS.ProcessEnv = process.env, checksums = ADDON): LoadedScript {
   const files = new BorrowedFiles()
-  const { script, keep } = compiled(path, env, files)
+  const { script, keep } = compiled(path, env, checksums, files)
   files.release()
   const module = { exports: {} }
   const body = script.runInThisContext() as (...parts: readonly unknown[]) => void
@@ -69,7 +73,8 @@ export function loadServer(path: string): Exports {
  * until a signal ends them, so it is saved after `LONG_RUN_MS` at the latest.
  */
 export function loadCommands(path: string): Exports {
-  const { exports, keep } = loadScript(path)
+  // A health probe must also work where the executable cannot load native code.
+  const { exports, keep } = loadScript(path, process.env, BUILT_IN)
   if (keep === undefined) return exports
   const onExit = (code: number): void => (code === 0 ? keep() : undefined)
   process.once('exit', onExit)
@@ -83,6 +88,7 @@ export function loadCommands(path: string): Exports {
 function compiled(
   path: string,
   env: NodeJS.ProcessEnv,
+  checksums: string,
   files: BorrowedFiles,
 ): { readonly script: Script; readonly keep?: () => void } {
   const source = files.read(path, '(function (exports, require, module, __filename, __dirname) {', '\n})')
@@ -91,10 +97,11 @@ function compiled(
     new Script(source.toString(isAscii(source) ? 'latin1' : 'utf8'), { filename: path, cachedData })
   if (env['NODE_DISABLE_COMPILE_CACHE'] !== undefined) return { script: compile() }
 
-  const { crc32c } = createRequire(path)('@node-rs/crc32') as { crc32c: Checksum }
-  const sourceSum = crc32c(source)
-  const sumOf: Checksum = (code) => crc32c(code, sourceSum)
-  const name = nameOf(path, crc32c)
+  const crc32In = (module: string) => (createRequire(path)(module) as { crc32?: Checksum }).crc32
+  const crc32 = crc32In(checksums) ?? crc32In(ADDON)!
+  const sourceSum = crc32(source)
+  const sumOf: Checksum = (code) => crc32(code, sourceSum)
+  const name = nameOf(path, crc32)
   const shipped = readCode(files, join(dirname(path), name), sumOf)
   const directory = shipped === undefined ? cacheDirectory(env) : undefined
   if (directory === undefined) return { script: compile(shipped) }

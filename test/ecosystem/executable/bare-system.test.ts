@@ -93,4 +93,6 @@ t.test('it keeps compiled code where the unit of systemd says', async (t) => {
 
 t.test('without /proc it needs a temporary directory, and says so', async (t) => {
   matches(t, await system.run(['--version'], { withoutProc: true }), { code: 1, stderr: /Mount \/proc; set TMPDIR/ })
+  for (const name of ['health', 'status'])
+    matches(t, await system.run([name, '--help'], { withoutProc: true }), { code: 0 }, `but not for ${name}`)
 })
