@@ -276,6 +276,22 @@ t.test('rows that went with an exchanged store do not delay later ones', async (
   t.equal(backend.waiting.length, 1)
 })
 
+t.test('nor do rows that came during the last batch of an exchanged store', async (t) => {
+  const { clock, backend, machine, committer, apply } = await setup()
+  apply(10)
+  machine.applied = { ...machine.applied, index: 11 as Index }
+  committer.noteRows()
+  const paused = committer.pause()
+  backend.finish()
+  await paused
+  await clock.advance(1000)
+  t.equal(clock.timers + backend.waiting.length, 0)
+  committer.resume(machine.applied)
+  apply()
+  await clock.advance(100)
+  t.equal(backend.waiting.length, 1)
+})
+
 t.test('proposals are held back during an overload, until a batch is done', async (t) => {
   const { clock, backend, committer, apply, rows } = await setup()
   let relieved = 0

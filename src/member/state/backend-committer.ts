@@ -299,6 +299,8 @@ export class BackendCommitter {
 
   #startSoon(): void {
     if (this.#closed || this.#failure !== undefined) return
+    // A timer that fired now would start nothing, and keep later ones from being set. `#goOn` follows in both cases.
+    if (this.#running !== undefined || this.#paused !== undefined) return
     const { clock, pacing } = this.#options
     this.#timer?.cancel()
     this.#timer = clock.after(Math.min(pacing.intervalMs, BACKGROUND_MS), () => void this.#start())
