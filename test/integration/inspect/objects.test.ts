@@ -187,11 +187,11 @@ t.test('history reads a snapshot of etcd', { skip: missing('etcd') }, async (t) 
 t.test('a member that stores objects, and a plain get, load no decoder', async (t) => {
   const workbench = new Workbench(t)
   const bundle = join(repositoryRoot, 'bundle')
-  const decoders = readdirSync(bundle).filter(
-    (name) =>
-      /\.c?js$/.test(name) &&
-      /src\/kubernetes\/(generated|yaml|protobuf|diff)/.test(readFileSync(join(bundle, name), 'utf8')),
-  )
+  // Scripts have no comments with the names of their sources, but their tables of positions have those names.
+  const decoders = readdirSync(bundle)
+    .filter((name) => /\.c?js(\.positions)?$/.test(name))
+    .filter((name) => /src\/kubernetes\/(generated|yaml|protobuf|diff)/.test(readFileSync(join(bundle, name), 'utf8')))
+    .map((name) => name.replace(/\.positions$/, ''))
   /** V8's record of coverage names each script that a process loaded. */
   const loadsDecoder = async (run: (env: Record<string, string>) => Promise<unknown>): Promise<boolean> => {
     const directory = workbench.directory()
