@@ -8,6 +8,8 @@ import type { PageModel } from './page-model.js'
 import { bytesText, shortNumberText } from './words.js'
 
 const [CLIENTS_SHOWN, KEYS_SHOWN] = [8, 5]
+/** A member reports only this much of a key. That start finds a longer key as a prefix, but is not its name. */
+const KEY_BYTES_REPORTED = 256
 
 export class ClientsView {
   readonly #clients = new DomRows(elementById('client-rows'), () => makeRow('client'))
@@ -33,8 +35,8 @@ function makeRow(kind: 'client' | 'key'): DomRow<Load> {
     setText(name, load.name)
     setText(link, shortKeyText(load.key))
     link.hidden = load.key === ''
-    // A member reports only the start of a long key, which finds it as a prefix.
-    link.setAttribute('href', toUrlFragment({ prefix: load.key, key: kind === 'key' ? load.key : '' }))
+    const isWholeKey = kind === 'key' && load.key.length < KEY_BYTES_REPORTED
+    link.setAttribute('href', toUrlFragment({ prefix: load.key, key: isWholeKey ? load.key : '' }))
     setText(calls, shortNumberText(load.callsPerSecond))
     setText(failed, shortNumberText(load.failedPerSecond))
     setText(bytes, bytesText(Math.round(load.bytesPerSecond)))

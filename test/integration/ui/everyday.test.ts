@@ -1,6 +1,7 @@
 // Everyday use of the status page in a real browser: JSON, real names, fresh lists, hot keys, the keyboard, and members
 // that hang or die. With SCREENSHOTS=DIRECTORY it saves pictures.
 import t from 'tap'
+import { KEY_BYTES_MAX } from '#src/telemetry/activity/call-facts.js'
 import { containing, matches } from '#support/match.js'
 import { Browser, missingBrowser } from '../../support/browser.js'
 import { type ClusterMember, STEADY_LEADER } from '../../support/cluster.js'
@@ -83,6 +84,9 @@ t.test('the page does what its user means', { skip: missingBrowser }, async (t) 
     await go(browser, '#keys?prefix=app/d%25\\x2d/')
     await browser.waitForText(/No keys\. Did you mean/)
     t.same(await textsOf(browser, '#key-rows a'), ['app/d%25\\x2d/'], 'a real name in the URL')
+    await client.put('app/e⟨0A⟩/key', '')
+    await submit(browser, 'prefix', 'app/e⟨0A⟩/')
+    await click(browser, '#key-rows', 'app/e⟨E2⟩⟨9F⟩⟨A8⟩0A⟩/')
     await submit(browser, 'prefix', 'app/a%2520b/')
     await click(browser, '#key-rows', 'app/a%20b/')
     await browser.waitForText(/key0/)
@@ -155,12 +159,17 @@ t.test('the page does what its user means', { skip: missingBrowser }, async (t) 
   await t.test('a hot key is named, in one row for all members', async (t) => {
     const other = await new Operator(workbench, second.endpoint).connect()
     const key = `shop/stock/${MARKUP}`
-    await client.put(key, '')
+    const long = 'long'.repeat(100)
+    for (const one of [key, long]) await client.put(one, '')
     await go(browser, '#cluster')
     await waitFor('the hot key', async () => {
       for (let i = 0; i < 5; i++) await Promise.all([client.get(key), other.get(key)])
-      return (await textsOf(browser, '#hot-key-rows a'))[0] === key
+      await client.get(long)
+      const [hottest, next] = await textsOf(browser, '#hot-key-rows a')
+      return hottest === key && next?.startsWith('long') === true
     })
+    const link = await browser.read(`document.querySelector('#hot-key-rows [href*=long]').hash`)
+    t.equal(link, `#keys?prefix=${long.slice(0, KEY_BYTES_MAX)}`, 'the start of a long key is not opened as a key')
     t.equal((await textsOf(browser, '#hot-key-rows a')).lastIndexOf(key), 0)
     await saveBoth('hot-key')
     await enter('#hot-key-rows a')
@@ -193,7 +202,7 @@ t.test('the page does what its user means', { skip: missingBrowser }, async (t) 
   await t.test('without its member, it says what it knows, also before a login', async (t) => {
     await go(browser, '#cluster')
     await browser.reload()
-    await browser.waitForText(/3 members up[^]*Sign in to see[^]*m1 serves this page[^]*m2 [^]*m3 /)
+    await browser.waitForText(/: 3 members up[^]*Sign in to see[^]*m1 serves this page[^]*m2 [^]*m3 /)
     await first.kill()
     const text = await browser.waitForText(
       /: 2 of 3 members up\.\n[^]*m1 has stopped.* m2 and m3 still respond.*Manual/,
