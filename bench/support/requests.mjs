@@ -8,6 +8,8 @@ export const RANGE_STREAM = '/etcdserverpb.KV/RangeStream'
 export const GRANT = '/etcdserverpb.Lease/LeaseGrant'
 export const KEEP_ALIVE = '/etcdserverpb.Lease/LeaseKeepAlive'
 export const WATCH = '/etcdserverpb.Watch/Watch'
+export const LOCK = '/v3lockpb.Lock/Lock'
+export const UNLOCK = '/v3lockpb.Lock/Unlock'
 
 /** Longer than the window of any compression, so that values do not shrink. */
 const noise = randomBytes(4 * 1024 * 1024)
@@ -68,6 +70,10 @@ export const watchCreateRequest = (key, end, from = 0) =>
 export const leaseGrantRequest = (id, ttlSeconds) => Buffer.concat([intField(1, ttlSeconds), intField(2, id)])
 
 export const keepAliveRequest = (id) => intField(1, id)
+
+export const lockRequest = (name, lease) => Buffer.concat([bytesField(1, Buffer.from(name)), intField(2, lease)])
+
+export const unlockRequest = (name, lease) => bytesField(1, Buffer.from(`${name}/${lease.toString(16)}`))
 
 /** Puts `value` if the version of `key` is below 2^31 (which it is), else reads it. */
 export const guardedPut = (key, value) => {
