@@ -5,6 +5,9 @@ import type { WaitingCallMemory } from './waiting-call-memory.js'
 /** Memory that has not been used for one to two of these periods is given back. */
 export const IDLE_MEMORY_PERIOD_MS = 10_000
 
+/** Fraction of a memory limit that is set aside for garbage in V8's old generation. */
+export const GARBAGE_PART = 1 / 16
+
 export interface ProcessMemory {
   /** Bytes beyond which the system kills the process. */
   readonly availableBytes: number

@@ -116,13 +116,21 @@ t.test('a process beyond its limit returns its pages, and collects in full if th
   t.equal(after({ live: 160, objects: 200 }), 'minor,minor,trim', 'a large heap is left to V8')
 })
 
-/** Runs `turn` in a process of its own, often enough for 96 MiB of buffers. Returns the most MiB that it had at once. */
+/**
+ * Runs `turn` often enough for 96 MiB of buffers, in a process with little memory whose first collections ask for the
+ * greatest allowance. Returns the most MiB that it had at once.
+ */
 function peakMibOf(turn: string): number {
   const script = `
+    import { syncBuiltinESMExports } from 'node:module'
+    import os from 'node:os'
     import { getHeapStatistics } from 'node:v8'
     import { setTimeout as sleep } from 'node:timers/promises'
     import { steerCollector } from ${JSON.stringify(new URL('./memory.js', import.meta.url).href)}
-    const { boundGarbage } = steerCollector(() => ({ garbageBytes: 0, ownBytesMax: Infinity }))
+    os.totalmem = () => ${128 * MIB}
+    syncBuiltinESMExports()
+    const { boundGarbage } = steerCollector()
+    for (let i = 0; i < 10; i++) await sleep(3, gc())
     const kept = []
     let peakBytes = 0
     for (let i = 0; i < 384; i++) {
@@ -133,7 +141,7 @@ function peakMibOf(turn: string): number {
     }
     console.log(peakBytes / ${MIB})`
   // Without threads that mark and sweep, the peak does not depend on what else the machine does.
-  const args = ['--single-threaded-gc', '--input-type=module', '-e', script]
+  const args = ['--single-threaded-gc', '--expose-gc', '--input-type=module', '-e', script]
   return Number(execFileSync(process.execPath, args, { encoding: 'utf8' }))
 }
 

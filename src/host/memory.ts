@@ -2,7 +2,7 @@
 
 import { totalmem } from 'node:os'
 import { getHeapStatistics } from 'node:v8'
-import type { ProcessMemory } from '../env/index.js'
+import { GARBAGE_PART, type ProcessMemory } from '../env/index.js'
 import { cgroupLimitReader } from './cgroup.js'
 import { cpuLimit, readText } from './machine.js'
 import { GarbageBound, type GarbageLimits } from './garbage.js'
@@ -18,12 +18,17 @@ const OLD_PART = 0.95
 const MAPPED_BYTES = 2 * 2 ** 20
 /** Free memory that each of V8's threads keeps. Its compilers would leave 26 MiB. */
 const KEPT_BYTES = 2 ** 20
-const NO_LIMITS: GarbageLimits = { garbageBytes: Infinity, ownBytesMax: Infinity }
 
 export type Collector = Required<Pick<ProcessMemory, 'boundGarbage' | 'giveBack'>>
 
+/** For a program without a memory budget. In a small cgroup, the greatest allowance would get it killed. */
+function limitsOfProcess(): () => GarbageLimits {
+  const limits = { garbageBytes: processMemory().availableBytes * GARBAGE_PART, ownBytesMax: Infinity }
+  return () => limits
+}
+
 /** Takes over the garbage collection of the process. So only a program that owns its process calls it, and once. */
-export function steerCollector(limits = (): GarbageLimits => NO_LIMITS): Collector {
+export function steerCollector(limits = limitsOfProcess()): Collector {
   setHeapThresholds(MAPPED_BYTES, KEPT_BYTES)
   const heap = new V8Heap()
   const [garbage, idleMemory] = [new GarbageBound(heap, limits), new IdleMemoryReclaimer(heap, cpuLimit())]

@@ -8,7 +8,7 @@
 
 import { MEMORY_BYTES_MIN, type ServerConfig } from '../config/index.js'
 import type { IndexSize, Steps } from '../../core/mvcc/index.js'
-import type { ProcessMemory } from '../../env/index.js'
+import { GARBAGE_PART, type ProcessMemory } from '../../env/index.js'
 import type { IdleConnections } from '../../net/index.js'
 import type { MetricsRegistry } from '../../telemetry/metrics/index.js'
 import { type MemoryAccount, MemoryLedger, AccountRank } from './ledger.js'
@@ -31,8 +31,6 @@ const YOUNG_BYTES = 16 * MIB
 const UNSHRUNK = { part: 1 / 16, bytesMax: 32 * MIB }
 /** Fraction of the buffers' memory that a large key index may take over. */
 const LENT_PART = 1 / 2
-/** Fraction of the memory limit that is set aside for garbage in V8's old generation. */
-const GARBAGE_PART = 1 / 16
 /** Part of `NODE_BYTES` that is not anonymous memory: the program's pages that are in use, and the kernel's buffers. */
 const SYSTEM_BYTES = 32 * MIB
 /** Fraction of V8's heap limit that key indexes may use. The program and garbage need the rest. */
