@@ -31,7 +31,8 @@ const OTHER_READERS = {
   ],
   "the system's files in /proc, /sys and /etc": [
     ...['host/file-system-space.ts', 'host/inheritance.ts', 'host/machine.ts', 'host/process-start.ts'],
-    ...['host/file-access.ts', 'telemetry/metrics/process-metrics.ts', 'tools/cli/leave-hook.ts'],
+    ...['host/file-access.ts', 'host/process-tree.ts', 'telemetry/metrics/process-metrics.ts'],
+    'tools/cli/leave-hook.ts',
   ],
   'standard input': ['tools/cli/common/stdin-reader.ts'],
   "a few bytes of a member's own files, to see that they are whole": ['server/disk/missing-files.ts'],

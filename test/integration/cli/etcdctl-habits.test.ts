@@ -57,7 +57,16 @@ t.test('empty endpoints do not mean the local member', async (t) => {
   }
   const attempt = (line: string, env = {}) => thread.run({ args: line.split(' '), env: { ...local, ...env } })
   const refusal = { code: 128, stderr: /^Error: --endpoints is empty/m }
-  for (const command of ['del a', 'member list', 'status', 'leave', 'du', 'top', 'undelete a', 'backup dismiss 0123abcd']) {
+  for (const command of [
+    'del a',
+    'member list',
+    'status',
+    'leave',
+    'du',
+    'top',
+    'undelete a',
+    'backup dismiss 0123abcd',
+  ]) {
     matches(t, await attempt(`${command} --endpoints=`), refusal, command)
     matches(t, await attempt(command, { ETCDCTL_ENDPOINTS: '' }), refusal, `${command}, by the variable`)
   }
