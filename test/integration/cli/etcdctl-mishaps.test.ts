@@ -64,7 +64,7 @@ t.test('lock ends its program and what that has started when the lock is lost, a
     [revoked, /^\d+\n$/],
   ] as const) {
     matches(t, { ...(await child.exited), stdout: child.stdout }, { code: 1, stdout })
-    t.match(child.stderr, /^Error: the lock is lost: /m)
+    t.match(child.stderr, /^Warning: the lock is lost; ending the program\n.*^Error: the lock is lost: /ms)
     await waitFor('the end of the program', () => !isRunning(), { timeoutMs: 10_000 })
   }
 })

@@ -95,8 +95,12 @@ export const lock = defineCommand('lock', {
       if (program.length === 0) return hold(context, turn, signal)
       const { header } = (await readHeld(context, turn)).response
       const env = { ETCD_LOCK_KEY: turn.key, ETCD_LOCK_REV: `${header!.revision}`, ...runner.env }
+      // Say it at once, since the program may take long to end, or be another user's and get no signal.
+      const warn = (): void => void process.stderr.write('Warning: the lock is lost; ending the program\n')
+      turn.signal.addEventListener('abort', warn)
       // Differs: etcdctl lets the program run on beside that of the next holder, and reports its success.
       await runner.run(program, env, { signal: turn.signal, graceMs: lease.ttl * 1000 * MARGIN }).finally(() => {
+        turn.signal.removeEventListener('abort', warn)
         if (turn.signal.aborted) throw new CommandFailed(`the lock is lost: ${errorText(turn.signal.reason)}`)
       })
     })
