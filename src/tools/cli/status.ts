@@ -157,6 +157,10 @@ class Survey {
     // The member list is the truth. An endpoint outlives its member in the operator's shell and scripts.
     const old = members.length === 0 ? [] : unlisted.filter(isDead)
     const others = unlisted.filter((probe) => !old.includes(probe))
+    // A dead endpoint may be another name of a silent member, such as that of its container.
+    const mayBeAliases = members.some(
+      (member, i) => !hasAnswered(member, probes[i]!) && !given.some((probe) => isEndpointOf(member, probe)),
+    )
     const problems = [
       ...settingsProblems(
         probes.map(({ status, eventHistory }, i) => ({
@@ -166,7 +170,7 @@ class Survey {
           autoCompaction: eventHistory?.id === states[i]!.id ? eventHistory.autoCompaction : undefined,
         })),
       ),
-      ...old.map(({ urls }) => oldEndpointProblem(sanitizeForTerminal(urls[0]!))),
+      ...(mayBeAliases ? [] : old).map(({ urls }) => oldEndpointProblem(sanitizeForTerminal(urls[0]!))),
     ]
     const state = {
       ...clusterOf(await this.#withUnlisted(known, members, others), probes, given, graph),
@@ -233,8 +237,7 @@ class Survey {
     const found = await Promise.all(
       members.map(async (member, i) => {
         const probe = probes[i]!
-        const hasAnswered = probe.status !== undefined || probe.eventHistory?.id === hexId(member.id)
-        if (hasAnswered || this.#sought.has(member)) return probe
+        if (hasAnswered(member, probe) || this.#sought.has(member)) return probe
         const urls = await this.#urlsOf(member, probes)
         return urls === member.clientUrls ? probe : this.#probe(urls, member.id)
       }),
@@ -402,6 +405,9 @@ const failureOf = ({ eventHistory, isSilent, reason, wantsTls }: Probe): Pick<Me
 
 const isEndpointOf = ({ id, clientUrls }: ListedMember, { status, eventHistory, urls }: Probe): boolean =>
   id === status?.header?.memberId || hexId(id) === eventHistory?.id || clientUrls.some((url) => isSame(url, urls[0]!))
+
+const hasAnswered = ({ id }: ListedMember, { status, eventHistory }: Probe): boolean =>
+  status !== undefined || eventHistory?.id === hexId(id)
 
 const isDead = (probe: Probe): boolean => probe.status === undefined && failureOf(probe).health === 'down'
 

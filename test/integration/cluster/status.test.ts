@@ -251,6 +251,9 @@ t.test('different settings and an old endpoint need attention, but do not fail',
     members: [{ name: 'm1' }, { name: 'm2', health: 'down' }],
     problems: [{ name: 'endpoint-unknown', text: containing(old) }],
   })
+  const aliased = await status(`${old},${m1!.endpoint}`)
+  matches(t, aliased, { code: 1, stderr: /lost its quorum|of 2 members/ })
+  t.notMatch(aliased.stdout, /no member advertises/, 'the endpoint may be another name of m2')
   matches(t, await status(old, '--dial-timeout=200ms'), { code: 1, stdout: / down / }, 'without a member list')
 })
 
