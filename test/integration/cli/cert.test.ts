@@ -131,7 +131,7 @@ t.test("the cluster token outlasts the members' directories", async (t) => {
   t.match(await pki.must(`create ${ALL}`), containing(`Kept the cluster token ${made.settings('m1')[TOKEN]}`))
   for (const name of ['m1', 'm2', 'm3']) t.strictSame(pki.settings(name), made.settings(name))
   removeMembers(pki, 'm1', 'm2', 'm3', 'cluster.env')
-  t.match(await pki.must(`create ${ALL}`), /Warning: the cluster token is new/)
+  t.match(await pki.must(`create ${ALL}`), /Warning: the cluster token is new.*ETCD_AUTO_COMPACTION_RETENTION/)
 })
 
 t.test('a corrected address gives the settings that the right one would have given', async (t) => {

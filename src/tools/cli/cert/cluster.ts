@@ -174,7 +174,10 @@ export class ClusterEnvFiles {
     this.#output.line(`${recorded === undefined ? 'Created' : 'Kept'} the cluster token ${token}`)
     if (recorded === undefined && !isNewCa) {
       const files = join(this.#path, '*', SETTINGS_FILE)
-      this.#output.warn(`the cluster token is new. If the cluster runs already, put its ETCD_${TOKEN} into ${files}`)
+      this.#output.warn(
+        `the cluster token is new. If the cluster runs already, put its ETCD_${TOKEN} into ${files}, and its ` +
+          'ETCD_AUTO_COMPACTION_RETENTION too, or these members discard history after one hour',
+      )
     }
     return token
   }
