@@ -102,6 +102,10 @@ t.test('shows the revisions of a key', { skip: missingBrowser }, async (t) => {
     await go(browser, '#keys?key=/other-prefix/damaged')
     await browser.waitForText(/Show secret data[^]*\(binary value\)/)
     t.notMatch(await everything(), secrets, 'a damaged Secret')
+    for (const password of ['hunter2', 'hunter3']) await put('/registry/secrets/plain', JSON.stringify({ password }))
+    await go(browser, '#keys?key=/registry/secrets/plain')
+    await browser.waitForText(/secrets\/plain\s[^]*Changes/)
+    t.notMatch(await everything(), secrets, 'JSON that is no object of Kubernetes, and would be indented')
     const copy = field(1, field(12, field(1, 'applied'), field(2, 'hunter2')))
     for (const [name, value, shown] of [
       ['compressed', compressed(stored('v1', 'Secret', copy)), /applied: \(masked/],

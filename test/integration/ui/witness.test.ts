@@ -1,4 +1,4 @@
-// What the status page says about the quorum of two voters with a witness.
+// What the status page says about the quorum: with a witness, before a login, and without its own member.
 import t from 'tap'
 import { eventHistoryOf } from '#src/api/ui/journal.js'
 import type { PageModel } from '#src/api/ui/page-model.js'
@@ -34,6 +34,29 @@ t.test('promises no spare voter while learners cannot be told from voters', asyn
   t.same(
     problems.map(({ advice }) => advice),
     ['Start it again, or replace it.'],
+  )
+})
+
+t.test('without its member, warns against stopping another unless a voter is known to be spare', async (t) => {
+  Object.defineProperty(globalThis, 'navigator', { value: { onLine: true } })
+  /** `others` says of each other voter whether it responds. */
+  const warningWith = (...others: (true | undefined)[]): string | undefined => {
+    const members = [false, ...others].map((isLinked, i) => ({
+      name: `m${i}`,
+      isSelf: i === 0,
+      isLearner: false,
+      isLinked,
+    }))
+    const model = { members, lost: { text: '' }, mark: 0, eventHistories: [] } as unknown as PageModel
+    return problemsOf(model).find(({ title }) => title === 'Stop no other member')?.advice
+  }
+  t.equal(warningWith(), undefined, 'there is no other')
+  t.equal(warningWith(true), 'While m0 is down, nothing can be written.')
+  t.equal(warningWith(true, true), 'While m0 is down, losing one more voting member stops all writes.')
+  t.equal(warningWith(true, true, true, true), undefined)
+  t.equal(
+    warningWith(true, true, true, undefined),
+    'While m0 is down, losing one more voting member may stop all writes.',
   )
 })
 
