@@ -1,11 +1,15 @@
 // Every event, previous value and list has the bytes that were written, although members reuse their memory
 // (docs/internals/runtime.md, "Lent memory"). Values have all sizes at which the path changes. Watchers keep up, lag or
-// read nothing, on plain and TLS connections, through the proxy and the JSON gateway, with the audit log and tracing.
+// read nothing, on plain and TLS connections, through the proxy, the JSON gateway and a WebSocket, with the audit log and
+// tracing, and in the process of embedded members.
 import { createHash } from 'node:crypto'
+import { on, once } from 'node:events'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { Readable } from 'node:stream'
 import t from 'tap'
+import { WebSocket } from 'ws'
+import { type KeyValue, connect, startCluster } from '#src/index.js'
 import { seededRandom } from '#support/base.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { STEADY_LEADER } from '../../support/cluster.js'
@@ -14,6 +18,7 @@ import type { PutResponse, RangeResponse, WatchResponse } from '../../support/me
 import { freePort } from '../../support/ports.js'
 import { TraceCollector } from '../../support/trace-collector.js'
 import { Workbench } from '../../support/workbench.js'
+import { eventsOf } from '../embed/subjects.js'
 import { Caller, startProxy } from '../proxy/support.js'
 
 const WRITERS = 15
@@ -112,17 +117,31 @@ async function readEvents(next: () => Promise<readonly SeenEvent[]>): Promise<st
   return events
 }
 
+const JSON_REQUEST = JSON.stringify({
+  create_request: { key: RANGE.key.toString('base64'), range_end: RANGE.range_end.toString('base64'), prev_kv: true },
+})
+const eventsOfJson = (text: unknown): readonly SeenEvent[] =>
+  (JSON.parse(String(text)) as { result: WatchResponse }).result.events
+
 /** Resolves when the watcher is created. */
 async function watchOverHttp(url: string): Promise<() => Promise<readonly SeenEvent[]>> {
-  const range = { key: RANGE.key.toString('base64'), range_end: RANGE.range_end.toString('base64') }
-  const body = JSON.stringify({ create_request: { ...range, prev_kv: true } })
-  const input = Readable.from((await fetch(`${url}/v3/watch`, { method: 'POST', body })).body!)
+  const input = Readable.from((await fetch(`${url}/v3/watch`, { method: 'POST', body: JSON_REQUEST })).body!)
   // The stream breaks when the member is ended.
   const lines = createInterface({ input })
     .on('error', () => undefined)
     [Symbol.asyncIterator]()
   await lines.next()
-  return async () => (JSON.parse(String((await lines.next()).value)) as { result: WatchResponse }).result.events
+  return async () => eventsOfJson((await lines.next()).value)
+}
+
+async function watchOverWebSocket(workbench: Workbench, url: string): Promise<() => Promise<readonly SeenEvent[]>> {
+  const socket = new WebSocket(`${url.replace(/^http/, 'ws')}/v3/watch`)
+  workbench.own({ close: () => socket.terminate() })
+  const messages = on(socket, 'message')
+  await once(socket, 'open')
+  socket.send(JSON_REQUEST)
+  await messages.next()
+  return async () => eventsOfJson(((await messages.next()).value as [Buffer])[0])
 }
 
 t.test('events and lists have the bytes that were written', { skip: missingOpenssl }, async (t) => {
@@ -168,6 +187,10 @@ t.test('events and lists have the bytes that were written', { skip: missingOpens
   const slow = await watch('TLS', 'slow')
   const blocked = [await watch('plain', 'blocked'), await watch('TLS', 'blocked')]
   watchers.set('JSON gateway', { hasPrevious: true, events: readEvents(await watchOverHttp(m1.clientUrl)) })
+  watchers.set('WebSocket', {
+    hasPrevious: true,
+    events: readEvents(await watchOverWebSocket(workbench, m1.clientUrl)),
+  })
 
   for (const stream of blocked) stream.pause()
   const pace = (): void => (changes.length % 100 < 50 ? slow.pause() : slow.resume())
@@ -186,3 +209,28 @@ t.test('events and lists have the bytes that were written', { skip: missingOpens
   )
   t.equal(new Set((await cluster.hashes()).map(({ hash }) => hash)).size, 1, 'the members have the same bytes')
 })
+
+t.test(
+  'members in one process report the bytes that were written, although the writer reuses its buffer',
+  async (t) => {
+    const workbench = new Workbench(t)
+    const cluster = workbench.own(await startCluster(3))
+    const dialed = await Promise.all(cluster.endpoints.map((endpoint) => connect({ endpoints: [endpoint] })))
+    const watches = [cluster.client, ...dialed.map((client) => workbench.own(client))].map((client) =>
+      client.watch('k', { previous: true }),
+    )
+    await Promise.all(watches.map(({ ready }) => ready))
+    const values = Array.from({ length: 100 }, nextValue)
+    for (const value of values) {
+      const reused = Buffer.from(value)
+      await cluster.client.put('k', reused)
+      reused.fill(0)
+    }
+    const sumOf = (pair: KeyValue | undefined): string => (pair ? checksum(Buffer.from(pair.valueBytes)) : NO_VALUE)
+    for (const watch of watches)
+      t.same(
+        (await eventsOf(watch, values.length)).map((event) => [sumOf(event), sumOf(event.previous)]),
+        values.map((value, i) => [checksum(value), i === 0 ? NO_VALUE : checksum(values[i - 1])]),
+      )
+  },
+)

@@ -1,4 +1,5 @@
 // Servers for the tests of the client: quorate in this process and by URL, and real etcd. Each is a cluster of three.
+import '#support/poison.js'
 import { LinkedClient } from '#src/client/index.js'
 import {
   type ConnectOptions,
