@@ -61,6 +61,9 @@ import { type MemberMetrics, memberMetrics } from './member-metrics.js'
 import type { MemberOptions, MemberParts } from './member-parts.js'
 import type { WatchPump } from './watch-pump.js'
 
+/** Measuring the heap after each single update would cost a quiet member 1 % of its CPU time. */
+const UNBOUNDED_BYTES_MAX = 64 * 1024
+
 /** Holds the parts of a member and passes events between them. `Lifecycle` opens and closes the parts. */
 export class MemberLoop implements StateMachineListener, RaftObserver, ApplierListener {
   readonly ids: RequestIds
@@ -77,6 +80,8 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   readonly #observers: readonly MemberObserver[]
   /** Whether applied entries stay in memory for absent members, because the disk may not keep them (`LogRetention`). */
   #hasLongTail = false
+  /** Size of the entries that were applied since the garbage was last bounded. */
+  #unboundedBytes = 0
   #failed = false
 
   constructor(parts: MemberParts, options: MemberOptions, host: LoopHost) {
@@ -248,8 +253,15 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
     this.consensus.catchUp.tick()
     this.write.space?.tick()
     this.write.proposer.onApplied()
-    this.#options.boundGarbage?.()
+    this.#boundGarbage(bytes)
     this.consensus.driver.pump()
+  }
+
+  #boundGarbage(appliedBytes: number): void {
+    this.#unboundedBytes += appliedBytes
+    if (this.#unboundedBytes < UNBOUNDED_BYTES_MAX) return
+    this.#unboundedBytes = 0
+    this.#options.boundGarbage?.()
   }
 
   onFailure(error: unknown): void {

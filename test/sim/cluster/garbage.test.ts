@@ -31,7 +31,14 @@ t.test('a follower bounds the garbage of the process for the writes that it appl
   const follower = [...cluster.nodes.values()].find((node) => node !== cluster.leader)!
   let bounds = 0
   Object.assign(follower.memory.process, { boundGarbage: () => bounds++ })
-  const put = make(pb.PutRequest, { key: bytes('k'), value: bytes('v') })
-  for (let i = 0; i < 50; i++) await cluster.drive(proposeAsMember(member, make(pb.InternalRaftRequest, { put })))
-  t.ok(bounds >= 45, `${bounds} times`)
+  const boundsFor = async (valueBytes: number): Promise<number> => {
+    bounds = 0
+    const put = make(pb.PutRequest, { key: bytes('k'), value: Buffer.alloc(valueBytes) })
+    for (let i = 0; i < 50; i++) await cluster.drive(proposeAsMember(member, make(pb.InternalRaftRequest, { put })))
+    return bounds
+  }
+  t.equal(await boundsFor(100), 0, 'small writes do not pay for it')
+  t.ok((await boundsFor(70_000)) >= 45, 'each large write')
+  const some = await boundsFor(7000)
+  t.ok(some >= 4 && some <= 10, `${some} times, since sizes add up`)
 })
