@@ -5,11 +5,18 @@ const URL_SAFE = /^[A-Za-z0-9_-]*$/
 
 /** Returns undefined if `text` is not valid base64. */
 export function decodeBase64(text: string): Uint8Array | undefined {
-  const alphabet = /[-_]/.test(text) ? URL_SAFE : STANDARD
+  const isUrlSafe = text.includes('-') || text.includes('_')
   const isPadded = text.length % 4 === 0
   // Go counts line ends in the length above, and ignores them otherwise.
-  const symbols = /[\r\n]/.test(text) ? text.replace(/[\r\n]/g, '') : text
-  const content = isPadded ? symbols.replace(/={1,2}$/, '') : symbols
-  if (isPadded ? symbols.length % 4 !== 0 : content.length % 4 === 1) return undefined
-  return alphabet.test(content) ? Buffer.from(content, 'base64') : undefined
+  const symbols = text.replaceAll('\r', '').replaceAll('\n', '')
+  const padding = !isPadded ? 0 : symbols.endsWith('==') ? 2 : symbols.endsWith('=') ? 1 : 0
+  const length = symbols.length - padding
+  if (isPadded ? symbols.length % 4 !== 0 : length % 4 === 1) return undefined
+  const bytes = Buffer.from(symbols, 'base64')
+  if (bytes.length !== Math.floor((length * 3) / 4)) return undefined
+  // Node.js accepts any character. Encoding the bytes again finds a wrong one far faster than a pattern does. Only the
+  // last symbol needs the pattern, because its spare bits are lost.
+  const last = Math.max(0, length - 1)
+  const isSame = bytes.toString(isUrlSafe ? 'base64url' : 'base64').slice(0, last) === symbols.slice(0, last)
+  return isSame && (isUrlSafe ? URL_SAFE : STANDARD).test(symbols.slice(last, length)) ? bytes : undefined
 }
