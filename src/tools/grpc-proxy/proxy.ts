@@ -52,6 +52,8 @@ export interface ProxyOptions extends UpstreamOptions {
   readonly leasingPrefix: Uint8Array
   readonly isOrdered: boolean
   readonly logsCalls: boolean
+  /** Called for each unary call. Large values leave many dead buffers, but too few objects to make V8 collect them. */
+  readonly boundGarbage?: () => void
 }
 
 interface ServiceDescriptor extends ServiceName {
@@ -62,6 +64,7 @@ export class GrpcProxy {
   readonly gate: CallGate = {
     ...tokenGate,
     unary: (method, request, metadata) => {
+      this.#options.boundGarbage?.()
       if (!this.#hasSecrets && (tokenOf(metadata) !== undefined || hasPassword(request))) this.#onFirstSecret()
       return tokenGate.unary(method, request, metadata)
     },

@@ -64,7 +64,7 @@ async function run(flags: FlagValues): Promise<void> {
   if (problem !== undefined) throw new CommandFailed(problem)
   setUpProcess()
   disablePretenuring()
-  steerCollector()
+  const { boundGarbage } = steerCollector()
   const logger = openLogger({ ...EARLY_LOGGING, level: flags.isOn('debug') ? 'debug' : 'info' })
   logRuntimeWarnings(logger)
   const address = hostAndPort(flags.text('listen-addr'))!
@@ -79,6 +79,7 @@ async function run(flags: FlagValues): Promise<void> {
     clock,
     logger,
     metrics,
+    boundGarbage,
     endpoints,
     losesTls: (url) => isTlsDowngrade(url, endpoints, toMembers.isWanted),
     linkTo(endpoint) {
