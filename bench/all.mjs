@@ -29,7 +29,7 @@ const STEPS = [
   [14, 'disks', '', 'leader,follower,cheap,maintenance'],
   [9, 'catch-up', '--gb 1 --memory-mib 1024'],
   [12, 'shapes', '--sizes large,many-large --together'],
-  [5, 'side-by-side'],
+  [3, 'side-by-side'],
   [10, 'capacity', '--loads keys'],
   [1, 'embedded', '--rounds 5'],
   [1, 'replicas'],

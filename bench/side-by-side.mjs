@@ -48,9 +48,9 @@ async function measure({ proxy, count, prepare }) {
     await server.start()
     const work = await prepare({ port: server.port, client: own(await RawClient.open(server.port)), own })
     return async () => {
-      const before = server.cpuSeconds()
+      const before = server.threadSeconds()
       await work(Math.ceil(count * options.scale))
-      return Math.round(1000 * (server.cpuSeconds() - before))
+      return Math.round(1000 * (server.threadSeconds() - before))
     }
   }
   try {

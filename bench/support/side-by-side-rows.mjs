@@ -51,15 +51,15 @@ const rowsOf = (title, counts, prepare, proxy = false) =>
 
 /** Each kind of work with a small and a large input. */
 export const ROWS = [
-  rowsOf('proxy, put of # bytes', { 1000: 20_000, 1_000_000: 300 }, puts, true),
-  rowsOf('proxy, get of # bytes', { 1000: 20_000, 1_000_000: 1000 }, reads(1, RANGE, GET), true),
-  rowsOf('Lock, # contenders', { 2: 3000, 20: 3000 }, locks),
-  rowsOf('JSON, put of # bytes', { 100: 10_000, 100_000: 1000 }, jsonPuts),
-  rowsOf('JSON, get of # bytes', { 100: 10_000, 100_000: 2000 }, jsonGets),
-  rowsOf(`${SOCKETS} WebSockets, events of # bytes`, { 100: 5000, 100_000: 300 }, socketEvents),
+  rowsOf('proxy, put of # bytes', { 1000: 6000, 1_000_000: 150 }, puts, true),
+  rowsOf('proxy, get of # bytes', { 1000: 6000, 1_000_000: 400 }, reads(1, RANGE, GET), true),
+  rowsOf('Lock, # contenders', { 2: 700, 20: 1500 }, locks),
+  rowsOf('JSON, put of # bytes', { 100: 3000, 100_000: 300 }, jsonPuts),
+  rowsOf('JSON, get of # bytes', { 100: 3000, 100_000: 500 }, jsonGets),
+  rowsOf(`${SOCKETS} WebSockets, events of # bytes`, { 100: 1500, 100_000: 80 }, socketEvents),
   rowsOf('# watchers resume one after the other', { 400: 400, 4000: 4000 }, resumingWatchers),
-  rowsOf('list of 100 keys of # bytes', { 20: 10_000, 5000: 2000 }, reads(100, RANGE, LIST)),
-  rowsOf('transaction of 100 gets of # bytes', { 20: 4000, 5000: 2000 }, reads(100, TXN, GETS)),
+  rowsOf('list of 100 keys of # bytes', { 20: 4000, 5000: 600 }, reads(100, RANGE, LIST)),
+  rowsOf('transaction of 100 gets of # bytes', { 20: 1500, 5000: 600 }, reads(100, TXN, GETS)),
 ]
 
 /** Returns work that `clients` share, each with one call at a time. `call` gets the number of its client. */
@@ -125,7 +125,8 @@ async function socketEvents(site, bytes) {
     await once(socket, 'open')
     socket.send(JSON.stringify({ create_request: { key: JSON_KEY } }))
     await once(socket, 'message')
-    socket.on('message', (text) => (missing -= JSON.parse(text).result.events.length))
+    // A server that stops sends an error instead of a result.
+    socket.on('message', (text) => (missing -= JSON.parse(text).result?.events.length ?? 0))
   }
   return async (count) => {
     missing = count * SOCKETS
