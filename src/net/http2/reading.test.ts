@@ -60,6 +60,15 @@ t.test('chunks that wait keep their bytes, also beyond the memory that is reused
   }
 })
 
+t.test('a chunk that arrives while others wait does not overwrite them', async (t) => {
+  const { add, read, endTurn, soon } = setup(REQUEST_BUDGET_MS)
+  for (const name of ['a', 'b', 'c', 'd']) add(name)
+  endTurn()
+  add('later')
+  while (soon.length > 0) endTurn()
+  t.same(read, ['a', 'b', 'c', 'd', 'later'])
+})
+
 t.test('reads single chunks at once', async (t) => {
   const { add, read, sleep, endTurn } = setup(REQUEST_BUDGET_MS / 2)
   for (let i = 1; i < 20; i++) {

@@ -91,6 +91,18 @@ t.test('sinks that borrow, refuse or know no loans get the same events, of any s
   }
 })
 
+t.test('a watcher that has borrowed an event gets no progress notice in that period', async (t) => {
+  const { hub, write } = await setup()
+  const sink = new BorrowingSink()
+  hub.openStream(sink, 0).create(createRequest({ on: 'a', progressNotify: true }))
+  write(Buffer.from('one'))
+  sink.responses = []
+  hub.tick(1500)
+  t.equal(sink.responses.length, 0)
+  hub.tick(3000)
+  t.equal(sink.responses.length, 1)
+})
+
 t.test('sinks that are blocked share one copy', async (t) => {
   const { watch, write } = await setup()
   const sinks = [0n, 1n, 2n].map((id) => watch(Object.assign(new BorrowingSink(), { isWilling: false }), true, id))

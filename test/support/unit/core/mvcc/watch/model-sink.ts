@@ -1,12 +1,13 @@
 // One stream of hub-property.test.ts. It checks each response at the moment when the hub sends it, and the memory that
 // the stream takes. The client checks the events later, when it reads them.
 
+import { keepLent } from '#src/base/index.js'
 import { THROTTLED_RESPONSE_BYTES } from '#src/core/mvcc/watch/backlog.js'
 import type { WatchHub } from '#src/core/mvcc/watch/hub.js'
 import { LargeWatchResponse } from '#src/core/mvcc/watch/large-response.js'
 import { type HubStream, STALLED_MS, type WatchSink } from '#src/core/mvcc/watch/stream.js'
 import type { Watcher } from '#src/core/mvcc/watch/watcher.js'
-import type { etcdserverpb } from '#src/proto/index.js'
+import { etcdserverpb } from '#src/proto/index.js'
 import type { SeededRandom } from '../../../base.js'
 import { check } from '../search/check.js'
 import { sizeOf, TestSink } from '../watch.js'
@@ -67,6 +68,7 @@ export class ModelSink extends TestSink {
     const look = (): number => this.#look()
     const sink: WatchSink = {
       send: (response) => this.send(response),
+      trySendLent: (bytes, start, end) => this.#trySendAtOnce(keepLent(bytes, start, end)),
       onOverflow: () => this.onOverflow(),
       onStalled: () => this.onStalled(),
       get bufferedBytes() {
@@ -179,6 +181,13 @@ export class ModelSink extends TestSink {
       this.#end()
     }
     return hasRoom
+  }
+
+  /** Like a connection, takes a lent response only if that cannot make the stream full or throttled. */
+  #trySendAtOnce(bytes: Uint8Array): boolean {
+    const response = etcdserverpb.WatchResponseCodec.decode(bytes)
+    const hasRoom = this.bufferedBytes + sizeOf(response) <= Math.min(this.markBytes, THROTTLED_RESPONSE_BYTES)
+    return hasRoom && this.#run.random.chance(70) && this.send(response)
   }
 
   override onOverflow(): void {
