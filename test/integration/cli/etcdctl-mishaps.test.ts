@@ -78,6 +78,25 @@ t.test('a holder that is cut off ends its program before the lock passes on', ON
   matches(t, await child.exited, { code: 1 })
 })
 
+t.test('lock and elect count their lease as a fifth shorter', async (t) => {
+  // They renew when two thirds of the TTL are left before they would give up: of 60 s, at 52 s rather than at 40 s.
+  const leftAtRenewal = async (...args: string[]): Promise<number> => {
+    const child = operator.spawn(args)
+    const { lease } = await waitFor('the key', async () => (await client.getPrefix(`${args[1]}/`))[0] ?? false)
+    let lowest = Infinity
+    const isRenewed = async (): Promise<boolean> => {
+      const { remaining } = (await client.leaseStatus(lease))!
+      lowest = Math.min(lowest, remaining)
+      return remaining > lowest
+    }
+    await waitFor('a renewal', isRenewed, { intervalMs: 200 })
+    await child.kill()
+    return lowest
+  }
+  for (const left of await Promise.all([leftAtRenewal('lock', 'early', '--ttl=60'), leftAtRenewal('elect', 'e', 'v')]))
+    t.ok(left > 41, `${left} s left`)
+})
+
 t.test('make-mirror copies existing keys in batches that the destination takes', async (t) => {
   const flags = ['--max-txn-ops=20', '--max-request-bytes=30000']
   const destination = await workbench.start('quorate', { flags })

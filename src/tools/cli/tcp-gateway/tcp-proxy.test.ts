@@ -101,6 +101,7 @@ t.test('with no active endpoint left, a client tries the failed ones at once', a
   t.equal(lines.length, 2, 'only the first failures are logged')
   const back = await answering(t, 'two', two.port)
   t.same(await Promise.all([ask(port, 'a'), ask(port, 'b')]), ['two a', 'two b'])
+  t.equal(lines.length, 3, 'waiting clients share one attempt')
   await stop(back.server)
   await answering(t, 'one', one.port)
   t.equal(await ask(port, 'c'), 'one c', 'also if the last active one fails for this client')
