@@ -1,10 +1,12 @@
 // Checks options of calls. TypeScript finds most mistakes; an unknown name or NaN would silently mean something else.
 //
-// Every call refuses a name that no call has. A write also refuses the options of other calls: any of them may be meant
-// as a condition or an expiry. Other calls ignore those, since programs share one object between calls and TypeScript
-// allows that, unless ignoring one would change the result.
+// A write of keys refuses every option that it lacks, since that may be meant as a condition or an expiry. The exception
+// is `HARMLESS`, since programs share one object between calls and TypeScript allows that.
+//
+// Any other call ignores the options of other calls. But it throws if ignoring an option would change its result, even
+// if the option is misspelled or named as in another library. It ignores any other unknown option, with one warning.
 
-import { unknownOption } from '../../base/index.js'
+import { nearestName, unknownOption } from '../../base/index.js'
 import type {
   CallOptions,
   CloseOptions,
@@ -193,6 +195,14 @@ const OF_ANY_CALL: ReadonlySet<string> = new Set(
 const OF_PAIRS: ReadonlySet<string> = new Set([...Object.keys(CONDITION), 'keyBytes', 'valueBytes', 'type', 'previous'])
 const OF_ANY_OPERATION: ReadonlySet<string> = new Set([...OF_ANY_CALL, ...OF_PAIRS])
 const NONE: ReadonlySet<string> = new Set()
+/** Names by which etcd's API and other clients select keys, set conditions or let keys expire. */
+const OF_OTHER_CLIENTS =
+  /^(?:(?:is_?|with_?)?prefix|recursive|(?:range_?)?end|to|from_?key|rev|(?:start|min|max)_?\w*rev\w*|prev_?(?:exist|value|index)|ignore_?(?:lease|value)|lease_?id|expir\w*|sort\w*|order|filters?|no_?(?:put|delete)|when|unless|[nx]x|[ep]x(?:at)?|keep_?ttl|condition)$/i
+/** Options that do not change which data is read, written or deleted. */
+const HARMLESS: ReadonlySet<string> = new Set(['signal', 'timeoutMs', 'pageSize', 'serializable', 'previous'])
+const WARNED_MAX = 100
+/** Option names that have caused a warning. Shared by all clients, since warnings are emitted on the process. */
+const warned = new Set<string>()
 
 /**
  * Returns the options without those of other calls.
@@ -258,7 +268,6 @@ const checkFields = (
   kinds: Readonly<Record<string, ValueKind>>,
   ignored: ReadonlySet<string>,
 ): boolean => {
-  const isWrite = WRITES.has(kinds)
   let areAllUsed = true
   for (const [name, value] of Object.entries(given)) {
     if (Object.hasOwn(kinds, name)) {
@@ -266,10 +275,25 @@ const checkFields = (
       if (value !== undefined || kinds[name] === GUARDS) checkValue(name, value, kinds[name]!)
     } else if (REFUSED.get(kinds)?.includes(name) === true && !isNeutral(name, value)) {
       throw new TypeError(`this call has no option ${name}, and ignoring it would change the result`)
-    } else if (isWrite ? Object.hasOwn(CALL, name) : ignored.has(name)) areAllUsed = false
-    else throw unknownOption(name, Object.keys(kinds))
+    } else {
+      if (!(WRITES.has(kinds) ? HARMLESS : ignored).has(name)) onUnknown(name, value, kinds)
+      areAllUsed = false
+    }
   }
   return areAllUsed
+}
+
+/** @throws TypeError if the option may be meant to guard a write, or to select data, a server or a user */
+const onUnknown = (name: string, value: unknown, kinds: Readonly<Record<string, ValueKind>>): void => {
+  const names = Object.keys(kinds)
+  const error = unknownOption(name, names)
+  const meant = nearestName(name, names)
+  const mayMatter = OF_OTHER_CLIENTS.test(name) || (meant !== undefined && !HARMLESS.has(meant))
+  const isStrict = WRITES.has(kinds) || kinds === CONDITION || kinds === CONNECT_OPTIONS
+  if (isStrict || (mayMatter && value !== undefined)) throw error
+  if (warned.has(name) || warned.size >= WARNED_MAX) return
+  warned.add(name)
+  process.emitWarning(`the etcd client ignores an option: ${error.message}`)
 }
 
 /** Checks the value on the other side of a comparison. */

@@ -143,6 +143,7 @@ const problemOf = async (root: EtcdClient, name: string, args: readonly unknown[
 const etcd = await startEtcd({ bcryptCost: 4 })
 const remote = await connect({ endpoints: etcd.endpoint })
 t.teardown(() => remote.close().then(() => etcd.close()))
+t.capture(process, 'emitWarning', () => undefined)
 
 t.test('the list has every call', async (t) => {
   const { client } = etcd

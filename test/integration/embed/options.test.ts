@@ -1,5 +1,5 @@
-// Every call refuses unknown options, and values that would silently mean something else, by the name of the option.
-// Only writes refuse the options of other calls too.
+// Every call refuses options that would select other data, and values that would silently mean something else, by the
+// name of the option. Only writes refuse the options of other calls, and all unknown ones.
 import t from 'tap'
 import { type Condition, type Operation, connect, startEtcd } from '#src/index.js'
 import { matches, rejects } from '#support/match.js'
@@ -8,6 +8,8 @@ t.test('options', async (t) => {
   const etcd = await startEtcd()
   t.teardown(() => etcd.close())
   const { client } = etcd
+  const warnings: string[] = []
+  process.on('warning', ({ message }) => message.includes('etcd client') && warnings.push(message))
   const first = async (values: AsyncIterable<unknown>): Promise<void> => {
     for await (const _ of values) return
   }
@@ -83,9 +85,11 @@ t.test('options', async (t) => {
     const isWrite = /^(put|delete|atomically|txn)/.test(name)
     t.equal(
       await problemOf(shared),
-      isWrite ? 'there is no option pageSize' : '',
+      isWrite ? 'there is no option isLearner' : '',
       `${name} with options of other calls`,
     )
+    const ofReads = { serializable: true, pageSize: 100, previous: true }
+    t.equal(await problemOf({ ...ofReads, ...options }), '', `${name} shares harmless options with reads`)
     const takesRange = ['getAll', 'count', 'scan', 'deleteAll', 'watchAll'].includes(name)
     if (takesRange) t.match(await problemOf('key'), /a range is \{ from, to \}/, `${name} refuses a second key`)
     for (const index of takesRange ? [0] : [0, 'key']) {
@@ -93,6 +97,7 @@ t.test('options', async (t) => {
     }
     if (name === 'observe') continue
     t.match(await problemOf({ ...options, rangeEnd: 'b' }), /^there is no option rangeEnd/, `${name} refuses a range`)
+    t.equal(await problemOf({ ...options, comment: 'a' }), isWrite ? 'there is no option comment' : '', name)
     for (const option of Object.keys(options)) {
       if (option === 'only') continue
       for (const wrong of [NaN, 'x']) {
@@ -106,6 +111,7 @@ t.test('options', async (t) => {
   }
   await t.rejects(first(client.observe('e', { rangeEnd: 'b' } as never)), /^there is no option rangeEnd/)
   await t.rejects(client.put('a', '1', { leese: 1n } as never), /did you mean lease/)
+  t.strictSame(warnings, ['the etcd client ignores an option: there is no option comment'])
   await client.lead('e', (leadership) =>
     t.rejects(leadership.proclaim(...(['2', { fence: 1 }] as unknown as ['2'])), /^there is no option fence/),
   )
