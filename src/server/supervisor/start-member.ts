@@ -34,6 +34,8 @@ import { type ProcessShare, shareProcess } from './shared-process.js'
 import { type Address, type Topology, clientUrlOf, localHostOf, topologyOf, whyNotAlone } from './topology.js'
 import { OTHER_SECRET, type ReadinessProblem, WaitReport, holderProblem, probeReadiness } from './waiting.js'
 
+/** Time for listing the members at a start, which goes on without the list. */
+const LIST_MS = 2000
 /** Intervals of polling for readiness: of the local member, and of the other members if this instance runs none. */
 const POLL_MS = { own: 50, others: 500 }
 /**
@@ -82,7 +84,11 @@ export async function startMember(options: MemberOptions): Promise<Member> {
       child?.markStarted()
       const names = child?.differences?.join(', ')
       if (names) warn(`the member of another worker is shared, and has other options until that one stops: ${names}`)
-      return connectTo(topology, tlsOptionsOf(tls, filesIn()), child, log, over)
+      const connected = await connectTo(topology, tlsOptionsOf(tls, filesIn()), child, log)
+      const refusal = setup && (await secondClusterRefusal(connected, topology, setup, over))
+      if (refusal === undefined && !over.aborted) return connected
+      await connected.close()
+      throw refusal ?? over.reason
     })
     return memberOf(client, share, topology, log)
   } catch (error) {
@@ -109,14 +115,22 @@ async function checkedForProduction(setup: MemberSetup, topology: Topology, opti
   const project = new MemberDirectory(setup.directory).hasStore ? undefined : projectAround(setup.directory)
   if (project === undefined) return setup
   // A member that has lost its directory gets the data back from a cluster that runs, and so begins no new store.
-  const others = topology.peers.filter(({ name }) => name !== topology.own?.name)
-  const problems = await Promise.all(others.map((peer) => probeReadiness(peer, setup.certificates)))
-  if (problems.includes(undefined)) return { ...setup, flags: [...setup.flags, '--initial-cluster-state=join'] }
+  if ((await servingPeer(topology, setup.certificates)) !== undefined)
+    return { ...setup, flags: [...setup.flags, '--initial-cluster-state=join'] }
   throw new OptionRefused(
     `dataDir: ${options.dataDir} is inside the program's directory ${project}, so a deployment that replaces that ` +
       'would lose all keys. Give a path outside it, or mount a volume there. If an earlier release has keys, stop it ' +
       `and move its dataDir to that place. ${inDevelopment}`,
   )
+}
+
+const othersIn = ({ own, peers }: Topology): Address[] => peers.filter(({ name }) => name !== own?.name)
+
+/** Returns another instance whose member is ready, if there is one. */
+async function servingPeer(topology: Topology, tls: Certificates): Promise<Address | undefined> {
+  const others = othersIn(topology)
+  const problems = await Promise.all(others.map((peer) => probeReadiness(peer, tls)))
+  return others[problems.indexOf(undefined)]
 }
 
 /** Returns where this machine reaches its member. */
@@ -130,14 +144,14 @@ const localAddress = (own: Address, child: MemberProcess | undefined) => ({
  * instance once this one is up, so the local member must count for the quorum by then.
  */
 async function untilServed(
-  { own, peers }: Topology,
+  topology: Topology,
   tls: Certificates,
   localTls: () => Certificates,
   child: MemberProcess | undefined,
   log: Log,
   signal: AbortSignal,
 ): Promise<void> {
-  const others = peers.filter(({ name }) => name !== own?.name)
+  const [{ own }, others] = [topology, othersIn(topology)]
   const report = new WaitReport(log, systemClock.monotonicMs())
   const problemsOfOthers = () => Promise.all(others.map((peer) => probeReadiness(peer, tls)))
   for (let problems: ReadinessProblem[] | undefined; ; problems = undefined) {
@@ -168,14 +182,9 @@ const tlsOptionsOf = ({ ca, client }: Certificates, files: MemberDirectory | und
     ? { ca, ...client }
     : { caFile: files.pem('ca'), certFile: files.pem('client'), keyFile: files.pem('client-key') }
 
-async function connectTo(
-  { own, peers, hasFreePorts }: Topology,
-  tls: TlsOptions,
-  child: MemberProcess | undefined,
-  log: Log,
-  signal: AbortSignal,
-) {
-  const others = peers.filter(({ name }) => name !== own?.name).map(clientUrlOf)
+function connectTo(topology: Topology, tls: TlsOptions, child: MemberProcess | undefined, log: Log) {
+  const { own, peers, hasFreePorts } = topology
+  const others = othersIn(topology).map(clientUrlOf)
   // Rotate the list at random, so that instances without a member do not all connect to the same one.
   others.push(...others.splice(0, systemRandom.below(peers.length)))
   const endpoints = own ? [clientUrlOf(localAddress(own, child)), ...others] : others
@@ -201,10 +210,25 @@ async function connectTo(
     isDirect: true,
     follow,
   }
-  const connected = await connectWith(env, { endpoints, tls, onEvent: logReports(log) })
-  if (signal.aborted) await connected.close()
-  signal.throwIfAborted()
-  return connected
+  return connectWith(env, { endpoints, tls, onEvent: logReports(log) })
+}
+
+/**
+ * Returns a refusal if this member is a cluster of one, and another of `peers` serves all the same. Each would have a
+ * leader of its own. That follows if several instances have started with only their own address.
+ */
+async function secondClusterRefusal(client: LinkedClient, topology: Topology, setup: MemberSetup, signal: AbortSignal) {
+  const isAlone = async (): Promise<boolean> =>
+    (await client.cluster.members({ signal, timeoutMs: LIST_MS }).catch(() => [])).length === 1
+  if (topology.peers.length === 1 || !(await isAlone())) return undefined
+  const serving = await servingPeer(topology, setup.certificates)
+  // List them again, since that peer may have joined meanwhile.
+  if (serving === undefined || !(await isAlone())) return undefined
+  return new OptionRefused(
+    `peers: this instance is a cluster of its own, and ${serving.name} serves another, so each would have a leader. ` +
+      'Choose whose keys stay. Stop the instances that have others, move the directory ' +
+      `${new MemberDirectory(setup.directory).cluster} away on each of them, and start them again`,
+  )
 }
 
 function memberOf(client: LinkedClient, share: ProcessShare | undefined, { peers }: Topology, log: Log): Member {

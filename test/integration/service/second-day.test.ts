@@ -65,6 +65,23 @@ t.test('a service grows from one machine with its keys and its fencing token, as
   t.ok((await tokenOf(members[2]))! > before!)
 })
 
+t.test(
+  'a second instance that has listed only itself is refused, and joins once it has given up its keys',
+  async (t) => {
+    const { start, peers, dataDirs } = await scene(t, 2)
+    const begin = async (i: number): Promise<void> => {
+      const alone = await start({ peers: peers[i] }, i)
+      await alone.client.put('from', String(i)).finally(() => alone.close())
+    }
+    await Promise.all([begin(0), begin(1)])
+    await start({}, 0)
+    const message = /^peers: this instance is a cluster of its own, and \S+ serves another.* \S+cluster away/
+    await rejects(t, start({}, 1), { name: 'OptionRefused', message })
+    renameSync(join(dataDirs[1]!, 'quorate/cluster'), join(dataDirs[1]!, 'given up'))
+    t.equal((await (await start({}, 1)).client.get('from'))?.value, '0')
+  },
+)
+
 t.test('three instances outlast an old copy of a disk, a move, and the loss of two disks', async (t) => {
   const { start, peers, dataDirs, workbench, lines } = await scene(t, 3)
   const members = await Promise.all([0, 1, 2].map((i) => start({}, i)))
