@@ -339,6 +339,16 @@ scene('an overwrite takes three calls, and four after a write of another client'
   t.strictSame([(await admin.leases()).length, await admin.count('')], [2, 3])
 })
 
+scene('an overwrite without a TTL keeps a lease that another client has given a key', async (t, stage) => {
+  const { admin, timeline } = stage
+  const { client } = stage.program()
+  await client.put('key', '', { ttl: 3600 })
+  await admin.put('rider', '', { lease: (await admin.get('key'))!.lease })
+  await client.put('key', '')
+  await timeline.sleep(200)
+  t.equal(await admin.count('rider'), 1)
+})
+
 scene('among concurrent overwrites, exactly the leases with keys stay', async (t, { timeline, admin, program }) => {
   const { client } = program()
   for (const seed of seedsToRun(3)) {
