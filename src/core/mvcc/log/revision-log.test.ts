@@ -1,6 +1,6 @@
 import t from 'tap'
 import type { Backend } from '../../../env/index.js'
-import { CHUNK_BYTES, type ChunkView } from './chunk.js'
+import { CHUNK_BYTES, ChunkBuilder, type ChunkView } from './chunk.js'
 import { RevisionLog } from './revision-log.js'
 
 t.test('smaller caches free the spare slots beyond their limit', async (t) => {
@@ -25,4 +25,45 @@ t.test('a run of equal values allocates only rows that get a reusable slot', asy
     for (let main = 1; main <= 300; main++) log.append(main, 0, false, Buffer.alloc(sizeBytes))
     t.same([...sizes], [CHUNK_BYTES], `values of ${sizeBytes} bytes`)
   }
+})
+
+function rowOf(value: string): Uint8Array {
+  const builder = new ChunkBuilder()
+  builder.addRevision(1, 0, false, Buffer.from(value))
+  return builder.build()
+}
+
+/** A log of one chunk that is not in memory. A fetch gets the row as it was at the call, in a later microtask. */
+function coldLog(value: string) {
+  let stored = rowOf(value)
+  const log = new RevisionLog({ fetch: async () => stored } as unknown as Backend, 0)
+  log.adopt(1, 0, stored.length, 0, 0, 0)
+  const commit = () => log.flushed(log.collect({ put: (_bucket, _key, row) => void (stored = row), delete: () => {} }))
+  const fetch = async () => {
+    const view = await log.rows.fetch(log.chunkOf(1, 0), true)
+    return Buffer.from(view.bytes.subarray(view.valueStart(0))).toString()
+  }
+  return { log, commit, fetch }
+}
+
+t.test('a fetch outlasts its chunk, also if another one has got its record', async (t) => {
+  const { log, commit, fetch } = coldLog('old')
+  const { id } = log.chunkOf(1, 0)
+  const early = fetch()
+  for (const value of ['mid', 'new']) {
+    const chunk = log.createChunk(1, 0)
+    log.setRow(chunk, rowOf(value))
+    log.replace(0, 1, [chunk])
+    commit()
+  }
+  t.equal(log.chunkOf(1, 0).id, id, 'the records of dropped chunks are reused')
+  t.same(await Promise.all([early, fetch()]), ['old', 'new'])
+})
+
+t.test('a row that has grown is not taken from an earlier fetch', async (t) => {
+  const { log, commit, fetch } = coldLog('short')
+  const early = fetch()
+  log.setRow(log.chunkOf(1, 0), rowOf('extended'))
+  commit()
+  t.same(await Promise.all([early, fetch()]), ['short', 'extended'])
 })
