@@ -34,9 +34,10 @@ function processWith(limits: { garbageMib?: number; ownMib?: number } = {}) {
     },
     () => ({ garbageBytes: (limits.garbageMib ?? Infinity) * MIB, ownBytesMax: (limits.ownMib ?? Infinity) * MIB }),
   )
-  garbage.onCollections([])
+  garbage.onCollections([], false)
   return {
     mib,
+    mark: () => garbage.onCollections([], true),
     /** Changes the sizes, lets time pass, and returns what was done. */
     after(change: Partial<typeof mib>, passedMs = 1000): string {
       Object.assign(mib, change)
@@ -47,7 +48,7 @@ function processWith(limits: { garbageMib?: number; ownMib?: number } = {}) {
     /** Lets the old generation grow at this rate for `count` full collections. Returns the allowance after the last. */
     settle(mibPerSecond: number, count = 40) {
       const allowedMib = () => (sizes.oldPercent * mib.objects) / 100
-      for (let i = 0; i < count; i++) garbage.onCollections([(nowMs += (1000 * allowedMib()) / mibPerSecond)])
+      for (let i = 0; i < count; i++) garbage.onCollections([(nowMs += (1000 * allowedMib()) / mibPerSecond)], false)
       return { ...sizes, allowedMib: Math.round(allowedMib()) }
     },
   }
@@ -86,6 +87,14 @@ t.test('new buffers get a minor collection at their part of the allowance', asyn
   t.same([after({ live: 10 }), after({ young: 4 })], ['', 'minor'], 'and hide nothing once they are gone')
   settle(10_000)
   t.same([after({ young: 48 }), after({ young: 49 })], ['', 'minor'], 'later in a flood')
+})
+
+t.test('new buffers interrupt the marking of a full collection only at a larger size', async (t) => {
+  const { after, mark, settle } = processWith()
+  mark()
+  t.same([after({ young: 12 }), after({ young: 13 })], ['', 'minor'])
+  settle(1, 1)
+  t.equal(after({ young: 4 }), 'minor', 'until that collection has ended')
 })
 
 t.test('buffers that survive start a full collection at the allowance, once', async (t) => {

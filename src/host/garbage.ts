@@ -17,6 +17,11 @@ const GAP_MS_PER_MIB = 25
 const RAISE_MAX = 3 / 2
 /** Parts of the allowance. Old objects may take all of it, and so may old buffers. */
 const PARTS = { youngObjects: 1 / 2, youngBuffers: 3 / 8, freePages: 5 / 8 }
+/**
+ * The part of young buffers while V8 marks. From Node.js 24 on, a minor collection then becomes a full one that marks
+ * the rest at once. It also discards the optimised code of up to 200 functions, which have to be compiled again.
+ */
+const MARKING_PART = 3 / 2
 
 /** Minimum time between two measurements. It makes `bound` cheap enough to call for each response. */
 const LOOK_MS = 2
@@ -42,6 +47,7 @@ export class GarbageBound {
   readonly #heap: Parts
   readonly #limits: () => GarbageLimits
   #allowedBytes = LEAST.bytes
+  #isMarking = false
   #fullMs = -Infinity
   #lookedMs = -Infinity
   #trimmedMs = -Infinity
@@ -63,8 +69,9 @@ export class GarbageBound {
     this.#limits = limits
   }
 
-  /** Renews the allowance after collections. `fullStartsMs` has the times at which the full ones among them began. */
-  onCollections(fullStartsMs: readonly number[]): void {
+  /** Renews the allowance after collections. The arguments are those that `afterCollections` reports. */
+  onCollections(fullStartsMs: readonly number[], isMarking: boolean): void {
+    this.#isMarking = isMarking
     const heapBytes = this.#heap.objectBytes()
     let bytes = this.#allowedBytes
     for (const startMs of fullStartsMs) {
@@ -90,7 +97,8 @@ export class GarbageBound {
     this.#bufferBytes = bufferBytes
     this.#oldBufferBytes = Math.min(this.#oldBufferBytes, bufferBytes)
     this.#liveBufferBytes = Math.min(this.#liveBufferBytes, bufferBytes)
-    if (bufferBytes - this.#oldBufferBytes > this.#allowedBytes * PARTS.youngBuffers) this.#collectBuffers()
+    const youngPart = this.#isMarking ? MARKING_PART : PARTS.youngBuffers
+    if (bufferBytes - this.#oldBufferBytes > this.#allowedBytes * youngPart) this.#collectBuffers()
     if (this.#newBufferBytes < OWN_LOOK_BYTES) return
     this.#newBufferBytes = 0
     const ownBytes = heap.ownBytes()

@@ -32,7 +32,7 @@ export function steerCollector(limits = limitsOfProcess()): Collector {
   setHeapThresholds(MAPPED_BYTES, KEPT_BYTES)
   const heap = new V8Heap()
   const [garbage, idleMemory] = [new GarbageBound(heap, limits), new IdleMemoryReclaimer(heap, cpuLimit())]
-  afterCollections((fullStartsMs) => garbage.onCollections(fullStartsMs))
+  afterCollections((fullStartsMs, isMarking) => garbage.onCollections(fullStartsMs, isMarking))
   return { boundGarbage: () => garbage.bound(), giveBack: (heldBytes) => idleMemory.giveBack(heldBytes) }
 }
 

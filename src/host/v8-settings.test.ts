@@ -31,6 +31,28 @@ function largestYoungGeneration(isBounded: boolean, nodeOptions = ''): number {
   return Number(execFileSync(process.execPath, args, { env, encoding: 'utf8' }))
 }
 
+t.test('reports that V8 marks, from the start of a full collection in steps until its end', async (t) => {
+  const script = `
+    import { V8Heap } from ${JSON.stringify(new URL('./v8-heap.js', import.meta.url).href)}
+    import { afterCollections } from ${JSON.stringify(new URL('./v8-settings.js', import.meta.url).href)}
+    // So many objects take more than one turn to mark.
+    globalThis.kept = Array.from({ length: 1e6 }, (_, i) => ({ i }))
+    const heap = new V8Heap()
+    heap.collect('major')
+    const awake = setInterval(() => undefined, 1)
+    const seen = []
+    afterCollections((fullStartsMs, isMarking) => {
+      seen.push(isMarking ? 'marking' : fullStartsMs.length > 0 ? 'ended' : 'none')
+      if (fullStartsMs.length === 0) return
+      clearInterval(awake)
+      console.log([...new Set(seen)].join())
+      process.exit()
+    })
+    heap.startCollection(false)`
+  const args = ['--single-threaded-gc', '--input-type=module', '-e', script]
+  t.equal(execFileSync(process.execPath, args, { encoding: 'utf8' }), 'none,marking,ended\n')
+})
+
 t.test('growth stops at the limit', async (t) => {
   const factors = (wantedMib: number) => [1, 4, 8, 16, 32].map((mib) => growthFactor(mib * MIB, wantedMib * MIB))
   t.same(factors(64), [2, 2, 2, 1, 1], 'at 16 MiB at the latest')

@@ -81,17 +81,27 @@ const newSpaceBytes = (): number => {
 }
 
 /**
- * Calls `look` now, and after each turn with a garbage collection, with the times at which the full ones began. The
- * sizes that V8 acts on change only then.
+ * Calls `look` now, and after each turn with a garbage collection. The sizes that V8 acts on change only then. `look`
+ * gets the times at which the full ones paused the process, and whether V8 has begun to mark for the next.
  */
-export function afterCollections(look: (fullStartsMs: readonly number[]) => void): void {
-  look([])
-  const startsOfFull = (entries: PerformanceEntry[]): number[] => entries.filter(isFull).map((full) => full.startTime)
-  new PerformanceObserver((list) => look(startsOfFull(list.getEntries()))).observe({ entryTypes: ['gc'] })
+export function afterCollections(look: (fullStartsMs: readonly number[], isMarking: boolean) => void): void {
+  let isMarking = false
+  look([], isMarking)
+  new PerformanceObserver((list) => {
+    const fullStartsMs: number[] = []
+    for (const entry of list.getEntries()) {
+      const kind = kindOf(entry)
+      if (kind === constants.NODE_PERFORMANCE_GC_INCREMENTAL) isMarking = true
+      if (kind !== constants.NODE_PERFORMANCE_GC_MAJOR) continue
+      isMarking = false
+      fullStartsMs.push(entry.startTime)
+    }
+    look(fullStartsMs, isMarking)
+  }).observe({ entryTypes: ['gc'] })
 }
 
-const isFull = ({ detail }: PerformanceEntry & { readonly detail?: unknown }): boolean =>
-  (detail as NodeGCPerformanceDetail).kind === constants.NODE_PERFORMANCE_GC_MAJOR
+const kindOf = ({ detail }: PerformanceEntry & { readonly detail?: unknown }): number =>
+  (detail as NodeGCPerformanceDetail).kind
 
 /** Reports whether the user has set a flag of this name. */
 const isGiven = (flag: RegExp): boolean => flag.test([...process.execArgv, process.env['NODE_OPTIONS'] ?? ''].join(' '))
