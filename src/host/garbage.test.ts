@@ -1,5 +1,6 @@
 import { execFileSync } from 'node:child_process'
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { GarbageBound } from './garbage.js'
 
 const MIB = 2 ** 20
@@ -56,15 +57,15 @@ function processWith(limits: { garbageMib?: number; ownMib?: number } = {}) {
 
 t.test('the allowance follows the rate of garbage, so that full collections keep their distance', async (t) => {
   const { settle } = processWith()
-  t.match(settle(1), { allowedMib: 8, youngMib: 4, oldPercent: 20 }, 'a light load gets the least')
-  t.match(settle(10_000, 1), { allowedMib: 12 }, 'one close pair changes little')
-  t.match(settle(30), { allowedMib: 30 }, 'a heap of 40 MiB is collected once a second')
-  t.match(settle(10_000), { allowedMib: 128, youngMib: 64 }, 'a flood gets the most')
-  t.match(settle(0.1, 1), { allowedMib: 8 }, 'one collection after a rest takes it back')
+  matches(t, settle(1), { allowedMib: 8, youngMib: 4, oldPercent: 20 }, 'a light load gets the least')
+  matches(t, settle(10_000, 1), { allowedMib: 12 }, 'one close pair changes little')
+  matches(t, settle(30), { allowedMib: 30 }, 'a heap of 40 MiB is collected once a second')
+  matches(t, settle(10_000), { allowedMib: 128, youngMib: 64 }, 'a flood gets the most')
+  matches(t, settle(0.1, 1), { allowedMib: 8 }, 'one collection after a rest takes it back')
 })
 
 t.test('a limit caps the allowance, and a large heap gets a part of its size', async (t) => {
-  t.match(processWith({ garbageMib: 12 }).settle(10_000), { allowedMib: 12 })
+  matches(t, processWith({ garbageMib: 12 }).settle(10_000), { allowedMib: 12 })
   for (const [garbageMib, mibPerSecond, oldPercent] of [
     [Infinity, 10_000, 50],
     [Infinity, 0.1, 10],
@@ -119,7 +120,7 @@ t.test('a process beyond its limit returns its pages, and collects in full if th
   t.equal(after({ old: 0 }), '')
   t.equal(after({ live: 13, freed: 100 }), 'minor,trim', 'free pages exceed it')
   t.equal(after({ old: 100 }), 'minor,start,minor,trim,major,trim', 'old buffers exceed it')
-  t.match(mib, { old: 0, freed: 0 })
+  matches(t, mib, { old: 0, freed: 0 })
   t.equal(after({ live: 140 }), 'minor,start,minor,trim,major,trim', 'live buffers exceed it')
   t.equal(after({ live: 156 }), 'minor,start', 'a little more of them forces nothing')
   t.equal(after({ live: 160, objects: 200 }), 'minor,minor,trim', 'a large heap is left to V8')

@@ -61,7 +61,10 @@ export function loadScript(path: string, env: NodeJS.ProcessEnv = process.env, c
   return { exports: module.exports, keep }
 }
 
-/** Loads the server, and saves a missing cache at once: the server goes on to change flags of V8. */
+/**
+ * Loads the server, and saves a missing cache at once: the server goes on to change flags of V8.
+ * @public The bundle's generated entry point calls it.
+ */
 export function loadServer(path: string): Exports {
   const { exports, keep } = loadScript(path)
   keep?.()
@@ -71,6 +74,7 @@ export function loadServer(path: string): Exports {
 /**
  * Loads commands, and saves a missing cache when one has succeeded, so that it has the code of a whole run. Some run
  * until a signal ends them, so it is saved after `LONG_RUN_MS` at the latest.
+ * @public The bundle's generated entry point calls it.
  */
 export function loadCommands(path: string): Exports {
   // A health probe must also work where the executable cannot load native code.
