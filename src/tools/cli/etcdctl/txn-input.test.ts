@@ -73,6 +73,8 @@ t.test('only a comment may follow a comparison or a request', async (t) => {
     throws(t, () => parseComparison(`mod("a") > "1"${rest}`), { message: /^text after the comparison/, exitCode: 3 })
   for (const line of ['put a 1 && put b 2', 'put a two words', 'get a && get b', 'del a b c', 'put a is #fff'])
     throws(t, () => parseRequest(line), { message: /^text after the request/, exitCode: 3 })
+  for (const name of ['get', 'put', 'del'])
+    throws(t, () => parseRequest(`${name} a # a lone key`), { message: /^text after the request/, exitCode: 3 })
   t.strictSame(parseComparison('mod("a") > "1" # it exists'), parseComparison('mod("a") > "1"'))
   t.strictSame(parseRequest('put a 1 # the first').operation, parseRequest('put a 1').operation)
 })

@@ -4,7 +4,7 @@
 //   request      get, put or del with flags and arguments, which may be quoted
 //
 // Differs: etcdctl ignores the rest of a line, and so writes without a condition or request that follows `&&`. Here
-// only a comment may follow.
+// only a comment may follow. After a lone key, etcdctl takes `#` for the value or the range's end, so that is refused.
 
 import { encodeLosslessText, etcdserverpb as pb, messageOf } from '../../../proto/index.js'
 import { type FlagValues, parseFlags } from '../common/flags.js'
