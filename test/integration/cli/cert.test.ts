@@ -132,6 +132,8 @@ t.test("the cluster token outlasts the members' directories", async (t) => {
   for (const name of ['m1', 'm2', 'm3']) t.strictSame(pki.settings(name), made.settings(name))
   removeMembers(pki, 'm1', 'm2', 'm3', 'cluster.env')
   t.match(await pki.must(`create ${ALL}`), /Warning: the cluster token is new.*ETCD_AUTO_COMPACTION_RETENTION/)
+  for (const file of ['cluster.env', 'm1/etcd.env'])
+    t.notMatch(pki.read(file), /COMPACTION/, 'the cluster may be running')
 })
 
 t.test('a corrected address gives the settings that the right one would have given', async (t) => {

@@ -91,15 +91,15 @@ export class ClusterEnvFiles {
     if (added.length + this.#moved.length === 0) {
       const [token, ...others] = new Set(known.map((settings) => settings.get(TOKEN)))
       if (token === undefined || others.length > 0) return []
-      this.#record(token)
+      this.#record(token, this.#shared(isNewCa))
       // No member changes, but one may have become a read replica, whose list must name no replica. Update the lists,
       // unless this run names only clients: such a run must not change any member's file.
       const urls = new Set(known.flatMap((settings) => settings.get(PEER_URL)?.match(/^[^,]+$/) ?? []))
       if (namesMembers && urls.size === known.length) this.#completeLists(known, this.#peers([]), initial())
       return this.#replaceEdited()
     }
-    const token = this.#token(isNewCa)
-    this.#record(token)
+    const [token, shared] = [this.#token(isNewCa), this.#shared(isNewCa)]
+    this.#record(token, shared)
     const peers = this.#peers(added)
     const changed = new Set([...this.#moved, ...added.map(({ name }) => name)])
     for (const settings of known) relist(settings, peers, changed)
@@ -111,7 +111,7 @@ export class ClusterEnvFiles {
       this.#changes.directory(join(this.#path, member.name), 0o755)
       return new MemberEnvFile(
         join(this.#path, member.name, SETTINGS_FILE),
-        settingsText(member, { ...cluster, token, shared: this.#shared() }),
+        settingsText(member, { ...cluster, token, shared }),
       )
     })
     this.#completeLists([...known, ...created], peers, listed)
@@ -175,27 +175,28 @@ export class ClusterEnvFiles {
     if (recorded === undefined && !isNewCa) {
       const files = join(this.#path, '*', SETTINGS_FILE)
       this.#output.warn(
-        `the cluster token is new. If the cluster runs already, put its ETCD_${TOKEN} into ${files}, and its ` +
-          'ETCD_AUTO_COMPACTION_RETENTION too, or these members discard history after one hour',
+        `the cluster token is new. If the cluster runs already, put its ETCD_${TOKEN} into ${files}. ` +
+          'These members keep all history: add the compaction of that cluster, or ETCD_AUTO_COMPACTION_RETENTION=1h',
       )
     }
     return token
   }
 
   /**
-   * Returns the shared variables. Only a new cluster gets a compaction: an existing one would lose history whenever the
-   * added member leads, and a member that has the flag too refuses to start.
+   * Returns the shared variables. Only a cluster that is surely new gets a compaction: an existing one would lose history
+   * whenever the added member leads, and a member that has the flag too refuses to start.
    */
-  #shared(): Variables {
+  #shared(isNewCa: boolean): Variables {
     const members = [...this.#known]
     const [, voter] = members.find((member) => !isReplica(member)) ?? members[0] ?? []
     const source = voter ?? readSettings(join(this.#path, TOKEN_FILE))
-    return source === undefined ? { AUTO_COMPACTION_RETENTION: '1h' } : sharedIn(source)
+    if (source !== undefined) return sharedIn(source)
+    return isNewCa ? { AUTO_COMPACTION_RETENTION: '1h' } : {}
   }
 
-  #record(token: string): void {
+  #record(token: string, shared: Variables): void {
     const path = join(this.#path, TOKEN_FILE)
-    const [recorded, shared] = [readSettings(path), this.#shared()]
+    const recorded = readSettings(path)
     if (recorded?.get(TOKEN) === token && variablesText(sharedIn(recorded)) === variablesText(shared)) return
     const variables = variablesText({ [TOKEN]: token, ...shared })
     const text = `# Members get these settings if no other member has a directory here.\n${variables}`
