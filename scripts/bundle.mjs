@@ -64,7 +64,7 @@ async function bundle() {
     outdir: output,
     bundle: true,
     platform: 'node',
-    target: 'node20',
+    target: 'node26',
     sourcemap: 'external',
     sourcesContent: false,
     legalComments: 'none',

@@ -12,7 +12,7 @@ t.test('behaves like a Map, with short and long keys, also for a running iterato
     const running = map.keys()
     const seen = steps.map(([key, n]) => {
       if (n === 0) map.clear()
-      const changed = n < 20 ? map.delete(key) : map.set(key, n).size
+      const changed = n < 20 ? map.delete(key) : n < 30 ? map.getOrInsert(key, n) : map.set(key, n).size
       const next = n === 49 && keys.indexOf(running.next().value ?? '')
       return [changed, next, map.has(key), map.get(key), [...map].map(([key, value]) => [keys.indexOf(key), value])]
     })

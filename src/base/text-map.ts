@@ -37,6 +37,15 @@ export class TextMap<K extends string, V> implements Map<K, V> {
     return this
   }
 
+  getOrInsert(key: K, value: V): V {
+    return this.getOrInsertComputed(key, () => value)
+  }
+
+  getOrInsertComputed(key: K, compute: (key: K) => V): V {
+    if (!this.has(key)) this.set(key, compute(key))
+    return this.get(key)!
+  }
+
   delete(key: K): boolean {
     if (key.length <= HASHED_CHARS_MAX || this.#long === undefined) return this.#map.delete(key)
     const digest = digestOf(key)

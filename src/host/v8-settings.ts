@@ -1,6 +1,6 @@
 // Tunes V8 for a server whose objects mostly live for one request. docs/internals/runtime.md has the gain of each flag.
 
-import { type NodeGCPerformanceDetail, type PerformanceEntry, PerformanceObserver, constants } from 'node:perf_hooks'
+import { type PerformanceEntry, PerformanceObserver, constants } from 'node:perf_hooks'
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
 
 /**
@@ -101,7 +101,7 @@ export function afterCollections(look: (fullStartsMs: readonly number[], isMarki
 }
 
 const kindOf = ({ detail }: PerformanceEntry & { readonly detail?: unknown }): number =>
-  (detail as NodeGCPerformanceDetail).kind
+  (detail as { readonly kind: number }).kind
 
 /** Reports whether the user has set a flag of this name. */
 const isGiven = (flag: RegExp): boolean => flag.test([...process.execArgv, process.env['NODE_OPTIONS'] ?? ''].join(' '))

@@ -94,7 +94,7 @@ export class HttpServer {
     const read = this.#reader.listener(socket, (chunk) => {
       const bytes = normalizer.push(chunk)
       if (normalizer.isOver) stop()
-      if (bytes.length > 0) parse.call(socket, bytes)
+      if (bytes.length > 0) parse.call(socket, bytes as Buffer<ArrayBuffer>)
       if (normalizer.refusal !== undefined) refuse(normalizer.refusal)
       else if (!normalizer.isInHead) {
         timer?.cancel()

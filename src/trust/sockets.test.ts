@@ -33,7 +33,7 @@ t.test('a repeated dial parses no file again, whether it admits or refuses the s
   const contexts = t.capture(tls, 'createSecureContext', tls.createSecureContext)
   let parsedPems = 0
   crypto.X509Certificate = class extends crypto.X509Certificate {
-    constructor(input: crypto.BinaryLike) {
+    constructor(input: string | Uint8Array) {
       super(input)
       if (typeof input === 'string') parsedPems++
     }

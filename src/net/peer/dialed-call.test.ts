@@ -37,7 +37,9 @@ const dial = (port: number, host = '127.0.0.1', more: Partial<DialOptions> = {})
 const serve = (t: Test, onStream: (stream: ServerHttp2Stream) => void, settings: Settings = {}): Promise<number> =>
   listen(
     t,
-    createHttp2Server({ settings }).on('stream', (stream) => onStream(stream.on('error', () => undefined))),
+    createHttp2Server({ settings }).on('stream', (stream: ServerHttp2Stream) =>
+      onStream(stream.on('error', () => undefined)),
+    ),
   )
 
 const echo = (stream: ServerHttp2Stream): void => {

@@ -61,7 +61,7 @@ async function startProxied(t: Test, react: Reaction, ofA: Partial<PeerNetworkOp
   })
   const http1 = await listen(createHttpServer((request, response) => tunnels.respond(request, response)))
   const http2 = await listen(
-    createHttp2Server().on('stream', (stream) => {
+    createHttp2Server().on('stream', (stream: ServerHttp2Stream) => {
       proxy.calls++
       react(stream.on('error', () => undefined))
     }),

@@ -63,7 +63,7 @@ const serverOfFrames = (reply: (id: number) => Buffer[]): Server =>
   createServer({ noDelay: true }, (socket) => {
     let id = -1
     socket.write(SETTINGS)
-    socket.on('data', (bytes) => bytes.includes('token') && socket.write(Buffer.concat(reply((id += 2)))))
+    socket.on('data', (bytes: Buffer) => bytes.includes('token') && socket.write(Buffer.concat(reply((id += 2)))))
   })
 
 t.test(`messages are found however frames cut them, and a cut one fails, SEED=${SEED}`, async (t) => {
@@ -90,7 +90,7 @@ t.test('a held response stops at its window while others go on, and a wider wind
   const body = framed(Buffer.alloc(8 * WINDOW_BYTES))
   const { link } = await linkTo(
     t,
-    createHttp2Server().on('stream', (stream) => respond(stream, body)),
+    createHttp2Server().on('stream', (stream: ServerHttp2Stream) => respond(stream, body)),
   )
   let gotBytes = 5
   const held = call(link, {
@@ -123,7 +123,9 @@ t.test('a member that ignores the window loses its connection', async (t) => {
 
 t.test('after GOAWAY open calls end, later ones count as not sent, and the link dials again', async (t) => {
   const streams: ServerHttp2Stream[] = []
-  const server = createHttp2Server().on('stream', (stream) => streams.push(stream.on('error', () => undefined)))
+  const server = createHttp2Server().on('stream', (stream: ServerHttp2Stream) =>
+    streams.push(stream.on('error', () => undefined)),
+  )
   const { link, connected, sockets } = await linkTo(t, server)
   const [first, second] = [call(link), call(link)]
   await until(() => streams.length === 2)
@@ -136,7 +138,7 @@ t.test('after GOAWAY open calls end, later ones count as not sent, and the link 
 
 t.test('calls of one turn leave in one write', async (t) => {
   const chunks: Buffer[] = []
-  const server = createServer((socket) => socket.on('data', (bytes) => chunks.push(bytes)).write(SETTINGS))
+  const server = createServer((socket) => socket.on('data', (bytes: Buffer) => chunks.push(bytes)).write(SETTINGS))
   const { link, clock } = await linkTo(t, server)
   await until(() => Buffer.concat(chunks).includes(hex('000000 04 01')))
   chunks.length = 0
@@ -154,7 +156,7 @@ for (const withoutCalls of [false, true]) {
   t.test(`a silent member is pinged and given up, withoutCalls=${withoutCalls}`, async (t) => {
     let received = Buffer.alloc(0)
     const server = createServer((socket) =>
-      socket.on('data', (bytes) => (received = Buffer.concat([received, bytes]))).write(SETTINGS),
+      socket.on('data', (bytes: Buffer) => (received = Buffer.concat([received, bytes]))).write(SETTINGS),
     )
     const { link, clock } = await linkTo(t, server, { timeMs: 10_000, timeoutMs: 5000, withoutCalls })
     clock.tick(11_000)
@@ -173,7 +175,7 @@ for (const withoutCalls of [false, true]) {
 t.test('an acknowledged ping keeps the connection', async (t) => {
   let pings = 0
   const server = createHttp2Server().on('session', (session) => session.on('ping', () => pings++))
-  server.on('stream', (stream) => respond(stream, Buffer.alloc(0)))
+  server.on('stream', (stream: ServerHttp2Stream) => respond(stream, Buffer.alloc(0)))
   const { link, clock } = await linkTo(t, server, { timeMs: 10_000, timeoutMs: 5000, withoutCalls: true })
   for (let i = 1; i <= 3; i++) {
     clock.tick(11_000)

@@ -1,6 +1,6 @@
 // Hooks of `connect`, endpoints from the member list, the end of a client, and maps that outlast lost history.
 import { once } from 'node:events'
-import { createServer } from 'node:http2'
+import { type ServerHttp2Stream, createServer } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import t from 'tap'
 import {
@@ -87,7 +87,7 @@ t.test('a hook runs around each call', async (t) => {
 
 t.test('headers of the hook reach the server', async (t) => {
   const seen: unknown[] = []
-  const server = createServer().on('stream', (stream, headers) => {
+  const server = createServer().on('stream', (stream: ServerHttp2Stream, headers) => {
     seen.push([headers[':path'], headers['traceparent']])
     // PERMISSION_DENIED, which `connect` accepts from servers that restrict their status.
     stream.respond({ ':status': 200, 'content-type': 'application/grpc', 'grpc-status': 7 }, { endStream: true })

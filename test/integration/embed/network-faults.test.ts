@@ -41,7 +41,7 @@ const proxyTo = async (endpoint: string, end: End) => {
   const open = new Set<() => void>()
   const server = createServer()
   server.on('session', (session) => session.on('error', () => undefined))
-  server.on('stream', (down, headers) => {
+  server.on('stream', (down: ServerHttp2Stream, headers) => {
     const session = connectHttp2(endpoint)
     session.on('error', () => undefined)
     const up = session.request(headers)

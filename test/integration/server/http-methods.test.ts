@@ -33,7 +33,7 @@ const answerTo = (port: number, method: string, path: string): Promise<string> =
   new Promise((resolve, reject) => {
     const chunks: Buffer[] = []
     const socket = connect(port, '127.0.0.1')
-    socket.on('data', (chunk) => chunks.push(chunk))
+    socket.on('data', (chunk: Buffer) => chunks.push(chunk))
     socket.on('error', reject)
     socket.on('close', () =>
       resolve(Buffer.concat(chunks).toString('latin1').split('\r\n\r\n', 1).join('').toLowerCase()),

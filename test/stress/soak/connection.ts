@@ -168,7 +168,7 @@ function readerOf<T>(source: NodeJS.EventEmitter, method: Method): () => Promise
   source.on('error', () => undefined)
   return async () => {
     const { value } = await within(method, HANG_MS, messages.next())
-    const body = JSON.parse(String(value[0]))
+    const body = JSON.parse(String(value![0]))
     const { code, message } = typeof body.error === 'object' ? body.error : body
     if (code !== undefined) throw new CallFailure(code, message)
     return body.result ?? body

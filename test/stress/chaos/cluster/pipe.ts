@@ -51,7 +51,7 @@ export class Pipe {
     this.#condition = condition
     this.#random = random
     this.#reset = reset
-    source.on('data', (bytes) => this.#onBytes(bytes))
+    source.on('data', (bytes: Buffer) => this.#onBytes(bytes))
     // The end travels through the link like data.
     source.once('end', () => this.#add('end'))
     source.once('close', () => this.#add('gone'))
