@@ -1,13 +1,15 @@
 // Makes a single executable application of Node.js' program, a 64-bit ELF file (man 5 elf). Nothing in the program moves;
 // two segments are appended:
 //
-//   read, execute   the new entry point
+//   read, execute   the code of entry-code.mjs, with the new entry point
 //   read, write     the table of segments, which has grown, and the note NODE_SEA_BLOB with the application
 //
 // Both lie at the same distance from their addresses as the first segment: Linux before 5.18 assumes that of the table.
 //
 // The table of sections goes, with the symbols for debuggers. `strip` would keep only what lies in a section and so
 // break the file; one without sections it refuses, and the tools that build packages skip it.
+import { ENTRY_AT } from './entry-code.mjs'
+import { replaceLibatomic } from './libatomic.mjs'
 
 /** Node.js looks for the note if this text ends with 1. */
 const FUSE = 'NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2:0'
@@ -16,8 +18,7 @@ const NOTE_NAME = 'NODE_SEA_BLOB\0'
 const PAGE_BYTES = 0x10000
 
 /** Offsets in the file's header. */
-const HEADER = { type: 16, entry: 24, table: 32, sections: 40, count: 56, sectionCount: 60, sectionNames: 62 }
-const ET_EXEC = 2
+const HEADER = { entry: 24, table: 32, sections: 40, count: 56, sectionCount: 60, sectionNames: 62 }
 /** Offsets of the 64-bit fields in a row of the table, after its type and flags. */
 const ROW = { offset: 8, address: 16, physical: 24, fileBytes: 32, memoryBytes: 40, alignment: 48 }
 const ROW_BYTES = 56
@@ -26,11 +27,10 @@ const [EXECUTE, WRITE, READ] = [1, 2, 4]
 
 /**
  * Returns the parts of the new file. `node` is changed. `blob` comes from `node --experimental-sea-config`.
- * `entryCode` gets the address of Node.js' entry point and a function that finds a string of the blob in memory. It
- * returns the code that runs first, one page at most.
+ * `entryCode` returns the code that runs first, one page at most. It gets the distance from that code to Node.js' entry
+ * point, and a function that returns the distance to a string of the blob.
  */
 export function executableOf(node, blob, entryCode) {
-  if (node.readUInt16LE(HEADER.type) !== ET_EXEC) throw new Error('Node.js is not linked at a fixed address')
   const fuse = node.indexOf(FUSE)
   if (fuse === -1 || fuse !== node.lastIndexOf(FUSE)) throw new Error(`Node.js must contain ${FUSE} once`)
   node.write('1', fuse + FUSE.length - 1)
@@ -50,14 +50,16 @@ export function executableOf(node, blob, entryCode) {
   const codeAt = roundUp(Math.max(loaded.length, loads.at(-1).address + loads.at(-1).memoryBytes - base), PAGE_BYTES)
   const tableAt = codeAt + PAGE_BYTES
   const tableBytes = (rows.length + 3) * ROW_BYTES
-  const code = entryCode(readLong(node, HEADER.entry), (text) => base + tableAt + tableBytes + stringIn(note, text))
+  const distanceTo = (text) => tableAt - codeAt + tableBytes + stringIn(note, text)
+  const code = entryCode(readLong(node, HEADER.entry) - base - codeAt, distanceTo)
+  replaceLibatomic(node, readLong(node, HEADER.sections), node.readUInt16LE(HEADER.sectionCount), base + codeAt)
   const table = [
     ...rows.map((each) => (each.type === PT_PHDR ? row(PT_PHDR, READ, tableAt, tableBytes, 8) : each)),
     row(PT_LOAD, READ | EXECUTE, codeAt, code.length, PAGE_BYTES),
     row(PT_LOAD, READ | WRITE, tableAt, tableBytes + note.length, PAGE_BYTES),
     row(PT_NOTE, READ, tableAt + tableBytes, note.length, 4),
   ]
-  node.writeBigUInt64LE(BigInt(base + codeAt), HEADER.entry)
+  node.writeBigUInt64LE(BigInt(base + codeAt + ENTRY_AT), HEADER.entry)
   node.writeBigUInt64LE(BigInt(tableAt), HEADER.table)
   node.writeUInt16LE(table.length, HEADER.count)
   node.writeBigUInt64LE(0n, HEADER.sections)

@@ -12,7 +12,25 @@ SYS_rt_sigaction = 134
 SYS_mmap = 222
 SYS_munmap = 215
 
+START:
    bti jc
+   cmp x0, #8
+   b.ne 3f
+   ldr x4, [x2]
+   ldr x3, [x3]
+1: ldaxr x5, [x1]
+   cmp x5, x4
+   b.ne 2f
+   stlxr w6, x3, [x1]
+   cbnz w6, 1b
+2: str x5, [x2]
+   cset w0, eq
+   ret
+3: brk #0
+
+.org 64
+   bti jc
+   adr x22, START
    mov x19, x0
 
    ldr w20, COUNT
@@ -81,11 +99,13 @@ SYS_munmap = 215
    svc #0
    tbz x21, #63, 5f
    ldr x0, FLAG
-   ldr w1, SPARE
+   ldrsw x1, SPARE
+   add x1, x1, x22
    stur x0, [x1, #1]
 
 5: mov x0, x19
-   ldr w16, NEXT
+   ldrsw x16, NEXT
+   add x16, x16, x22
    br x16
 
 COUNT: .word 0x11111111

@@ -17,18 +17,28 @@
 //
 // It ignores other errors: a negative `fd` only fails the other two calls, and start.cjs does without the file. It leaves
 // the stack as it was, and the one register that the dynamic linker passes to a program.
+//
+// In front of it stands the one function that Node.js takes from libatomic (libatomic.mjs). V8 calls it only for 8 bytes.
+//
+//   bool __atomic_compare_exchange(size, *target, *expected, *desired) {
+//     if (size != 8) trap();
+//     atomically { found = *target; if (found == *expected) *target = *desired; }
+//     isSame = found == *expected; *expected = found; return isSame;
+//   }
 import { readFileSync } from 'node:fs'
 
 /** An option of the application that has no effect, and the length of `--jitless`. */
 export const SPARE_FLAG = '--use-osr'
+/** Offset of the entry point in the code. */
+export const ENTRY_AT = 64
 
 /**
- * Returns the code, which runs at any address. It takes the `count` of files, the address of the `spareFlag`, and the
- * address that runs `next`, where the sources have 0x11111111, 0x22222222 and 0x33333333.
+ * Returns the code, which runs at any address. It takes the `count` of files, and its distances to the `spareFlag` and to
+ * the code that runs `next`, where the sources have 0x11111111, 0x22222222 and 0x33333333.
  */
 export function entryCode(arch, { count, spareFlag, next }) {
   const code = Buffer.from(JSON.parse(readFileSync(new URL('entry-code.json', import.meta.url), 'utf8'))[arch], 'hex')
   const offsets = [0x11, 0x22, 0x33].map((byte) => code.indexOf(Buffer.alloc(4, byte)))
-  for (const [i, value] of [count, spareFlag, next].entries()) code.writeUInt32LE(value, offsets[i])
+  for (const [i, value] of [count, spareFlag, next].entries()) code.writeInt32LE(value, offsets[i])
   return code
 }

@@ -12,7 +12,21 @@ SYS_rt_sigaction = 13
 SYS_mmap = 9
 SYS_munmap = 11
 
+START:
    endbr64
+   cmp $8, %rdi
+   jne 1f
+   mov (%rdx), %rax
+   mov (%rcx), %rcx
+   lock cmpxchg %rcx, (%rsi)
+   mov %rax, (%rdx)
+   sete %al
+   ret
+1: ud2
+
+.org 64
+   endbr64
+   lea START(%rip), %r13
    mov %rdx, %r12
 
    mov $0x11111111, %ebx
@@ -73,11 +87,11 @@ SYS_munmap = 11
    test %rdi, %rdi
    jns 4f
    mov FLAG(%rip), %rax
-   mov $0x22222222, %edi
+   lea 0x22222222(%r13), %rdi
    mov %rax, 1(%rdi)
 
 4: mov %r12, %rdx
-   mov $0x33333333, %eax
+   lea 0x33333333(%r13), %rax
    jmp *%rax
 
 FLAG: .ascii "-jitless"
