@@ -1,8 +1,8 @@
 # docker build -t quorate .
 #
 # To take the same base images from another registry:
-#   docker build --build-arg NODE_IMAGE=registry.example/node:24-bookworm-slim ...
-ARG NODE_IMAGE=node:24-bookworm-slim
+#   docker build --build-arg NODE_IMAGE=registry.example/node:26-bookworm-slim ...
+ARG NODE_IMAGE=node:26-bookworm-slim
 ARG SYSTEM_IMAGE=debian:bookworm-slim
 
 # Installs the package in /opt/quorate, laid out like /usr/local: commands in bin/, and in lib/node_modules/ the package
@@ -22,7 +22,7 @@ RUN cp /src/package-lock.json . \
   && npm rebuild --global --prefix /opt/quorate --ignore-scripts quorate \
   && ln -s quorate /opt/quorate/bin/etcdctl \
   && ln -s quorate /opt/quorate/bin/etcdutl
-# Node.js 26 links libatomic (Debian's libatomic1), which its image has and the system's lacks.
+# Node.js links libatomic (Debian's libatomic1), which its image has and the system's lacks.
 # The licence keeps the directory from being empty: after a COPY that changes nothing, Docker's legacy builder can fail.
 RUN install -D -m 0644 /usr/local/LICENSE /opt/system/usr/local/share/doc/node/LICENSE \
   && for file in /usr/lib/*/libatomic.so.1; do [ ! -e "$file" ] || install -D -m 0644 "$file" "/opt/system$file"; done

@@ -12,9 +12,9 @@ import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
 import { build, buildExecutable, hasExecutable } from './test/build.mjs'
 import { changedFiles, concernedTests, testsNamed, widerCommands } from './test/changes.mjs'
+import { COMPUTING_FLAGS } from './test/computing.mjs'
 import { cpuSecondsOfEnded } from './test/cpu.mjs'
 import { lint } from './test/lint.mjs'
-import { pinnedNode } from './test/pinned-node.mjs'
 import { Report } from './test/report.mjs'
 import { Runner, endBackground } from './test/run-files.mjs'
 import { batchesOf, isAlone, isComputing, isInGate, isQuick, isShared, missingFor, testFiles } from './test/suites.mjs'
@@ -63,7 +63,6 @@ for (const file of wanted) {
 const mayStartServers = runnable.some((file) => file.suite !== 'unit' && !isComputing(file))
 const usesExecutable = !values.quick && !values.changed && !values.package && hasExecutable()
 const executable = usesExecutable && mayStartServers ? buildExecutable() : undefined
-const computingNode = usesExecutable && runnable.some(isComputing) ? pinnedNode() : undefined
 if (mayStartServers) console.log(`tests start ${executable ?? `the package on Node.js ${process.versions.node}`}`)
 // The builds must not count for the first file.
 cpuSecondsOfEnded()
@@ -143,7 +142,7 @@ async function runBatch(files) {
   const runner = new Runner({
     timeoutMs,
     isBackground: files.every(isBackground),
-    node: files.every(isComputing) ? computingNode : undefined,
+    flags: files.every(isComputing) ? COMPUTING_FLAGS : [],
     env: { TEST_EXECUTABLE: executable, TEST_POISON_MEMORY: '1' },
   })
   for (const file of files) {
@@ -153,5 +152,5 @@ async function runBatch(files) {
 }
 
 async function runLint() {
-  report.addCheck('lint', await lint(changed, { isBackground: isWhole, node: computingNode }))
+  report.addCheck('lint', await lint(changed, { isBackground: isWhole }))
 }

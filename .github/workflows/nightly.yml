@@ -19,14 +19,11 @@ jobs:
       fail-fast: false
       matrix:
         # The suite kubernetes-node needs control groups of version 1, which these runners lack.
-        include:
-          - { node: 24, flags: --without kubernetes-node }
-          - { node: 20, flags: '--package --without kubernetes-node,windows' }
-          - { node: 26, flags: '--package --without kubernetes-node,windows' }
+        flags: [--without kubernetes-node, '--package --without kubernetes-node,windows']
     # Several tools come from Debian's packages. Tests create namespaces and mounts, start a container engine, and
     # boot systemd.
     container:
-      image: node:${{ matrix.node }}-bookworm
+      image: node:26-bookworm
       options: --privileged --init
     env:
       # GitHub mounts the socket of the host's engine, whose ports and paths the tests cannot reach.

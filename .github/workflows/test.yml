@@ -1,4 +1,4 @@
-# The gate without skips, and the quick tests on every supported version of Node.js and on each system.
+# The gate without skips, and the quick tests on each system.
 name: test
 
 on:
@@ -20,18 +20,14 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        os: [ubuntu-24.04]
-        node: ['20.12', 22, 24, 26]
-        include:
-          - { os: macos-latest, node: 24 }
-          - { os: windows-latest, node: 24 }
+        os: [ubuntu-24.04, macos-latest, windows-latest]
     steps:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
       - uses: actions/setup-node@v6
         with:
-          node-version: ${{ matrix.node }}
+          node-version: 26
           cache: npm
       - run: npm ci
       - run: npm test
@@ -41,7 +37,7 @@ jobs:
     timeout-minutes: 90
     # As in nightly.yml.
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v6

@@ -3,6 +3,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
+import { COMPUTING_FLAGS } from './computing.mjs'
 import { cpuSecondsOfEnded } from './cpu.mjs'
 import { putInBackground } from './run-files.mjs'
 import { root } from './suites.mjs'
@@ -10,7 +11,7 @@ import { root } from './suites.mjs'
 const CACHE = join(root, 'node_modules/.cache/eslint')
 
 /** Checks `files`, by default all, and resolves with the number of failed checks and their times. Each prints its findings. */
-export async function lint(files, { isBackground, node: [node, ...flags] = [process.execPath] }) {
+export async function lint(files, { isBackground }) {
   const cache = files === undefined ? [] : ['--cache', '--cache-location', CACHE]
   const sources = files?.filter((name) => /\.(?:ts|js|mjs)$/.test(name))
   const checks = [
@@ -23,7 +24,7 @@ export async function lint(files, { isBackground, node: [node, ...flags] = [proc
   const startedMs = performance.now()
   let [failed, cpuSeconds] = [0, 0]
   for (const [program, ...args] of checks) {
-    const child = spawn(node, [...flags, join(root, 'node_modules', program), ...args], {
+    const child = spawn(process.execPath, [...COMPUTING_FLAGS, join(root, 'node_modules', program), ...args], {
       cwd: root,
       stdio: 'inherit',
     })

@@ -51,19 +51,19 @@ export function endBackground() {
 export class Runner {
   #timeoutMs
   #isBackground
-  #node
+  #flags
   #options
   #shared
 
-  /** `env` is added to the environment of the tests. `node`, a program and its flags, runs unshared files. */
+  /** `env` is added to the environment of the tests. Node.js gets `flags` for unshared files. */
   constructor({
     isBackground = false,
     timeoutMs = isBackground ? BACKGROUND_TIMEOUT_MS : FILE_TIMEOUT_MS,
     env = {},
-    node = [process.execPath],
+    flags = [],
   } = {}) {
     this.#isBackground = isBackground
-    this.#node = node
+    this.#flags = flags
     // quick-start.cjs restores the name.
     const { NODE_EXTRA_CA_CERTS: TEST_EXTRA_CA_CERTS, ...inherited } = process.env
     this.#options = {
@@ -100,8 +100,7 @@ export class Runner {
   }
 
   async #runAlone(path) {
-    const [program, ...flags] = this.#node
-    const child = spawn(program, [...flags, ...NODE_FLAGS, path], {
+    const child = spawn(process.execPath, [...this.#flags, ...NODE_FLAGS, path], {
       ...this.#options,
       stdio: ['ignore', 'pipe', 'pipe'],
     })

@@ -29,7 +29,7 @@ export interface Heap {
   trim(): void
 }
 
-type Collect = (options?: { type: 'minor' }) => void
+type Collect = (options: { type: 'minor' | 'major' }) => void
 
 /** Returns all resident memory of the process, or its peak if /proc is missing. */
 export function residentBytes(): number {
@@ -105,8 +105,6 @@ export class V8Heap implements Heap {
       setFlagsFromString('--expose-gc')
       this.#collect = runInNewContext('gc') as Collect
     }
-    // Pass no argument for a full collection: with any argument, Node.js 20 runs a minor one.
-    if (type === 'minor') this.#collect({ type })
-    else this.#collect()
+    this.#collect({ type })
   }
 }

@@ -13,9 +13,6 @@ export const disablePretenuring = (): void => {
   setFlagsFromString('--no-allocation-site-pretenuring')
 }
 
-/** The first major version of V8 in which Node.js has the intermediate compiler, Maglev: Node.js 24. */
-const HAS_MAGLEV = 13
-
 /**
  * Under a CPU limit, TurboFan optimises a function after this many calls divided by the cores. V8's default is 3,000.
  */
@@ -23,11 +20,11 @@ const LIMITED_CALLS = 12_000
 
 /**
  * Delays V8's optimising compiler, TurboFan, under a CPU limit below one core. Compiling one function takes tens of
- * milliseconds, and if that uses up the CPU quota, the kernel stops the main thread too. Does nothing if V8 lacks the
- * intermediate compiler Maglev, because the code would be too slow meanwhile.
+ * milliseconds, and if that uses up the CPU quota, the kernel stops the main thread too. Meanwhile the intermediate
+ * compiler, Maglev, keeps the code fast enough.
  */
 export const delayTurboFan = (cores: number): void => {
-  if (cores >= 1 || Number.parseInt(process.versions.v8) < HAS_MAGLEV || isGiven(/invocation[-_]count/)) return
+  if (cores >= 1 || isGiven(/invocation[-_]count/)) return
   setFlagsFromString(`--invocation-count-for-turbofan=${Math.round(LIMITED_CALLS / Math.max(cores, 1 / 8))}`)
 }
 
@@ -73,7 +70,7 @@ export class Generations {
 export const growthFactor = (bytes: number, wantedBytes: number): number =>
   2 * bytes <= Math.min(Math.max(wantedBytes, YOUNG_BYTES.min), YOUNG_BYTES.max) ? 2 : 1
 
-/** Returns the capacity of both halves. Node.js 26 commits pages lazily, so its `space_size` lags behind. */
+/** Returns the capacity of both halves. V8 commits pages lazily, so its `space_size` lags behind. */
 const newSpaceBytes = (): number => {
   const space = getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space')
   if (space === undefined) return YOUNG_BYTES.max

@@ -11,7 +11,6 @@ import { Workbench } from './workbench.js'
 const workbench = new Workbench(t)
 const urlOf = (path: string): string => JSON.stringify(new URL(path, import.meta.url).href)
 const ENV = { PATH: process.env['PATH'] }
-const PINNED_NODE = "export const pinnedNode = () => [process.execPath, '--title=pinned']"
 
 /** Bodies of a test. Without tap, which takes a second to load, they print their own results. */
 const PASSES = "console.log('ok 1 - fine')"
@@ -38,7 +37,6 @@ const run = (files: Record<string, string>, env = {}, command = ['test.mjs', '.t
   const root = workbench.directory()
   cpSync(join(repositoryRoot, 'scripts'), join(root, 'scripts'), { recursive: true })
   for (const name of ['build', 'test/executable']) writeFileSync(join(root, `scripts/${name}.mjs`), '')
-  writeFileSync(join(root, 'scripts/test/pinned-node.mjs'), PINNED_NODE)
   writeFileSync(join(root, 'package.json'), '{ "type": "module" }')
   mkdirSync(join(root, 'dist-test/test/support/unit'), { recursive: true })
   writeFileSync(join(root, 'dist-test/test/support/unit/poison.js'), '')
@@ -105,14 +103,10 @@ t.test('the gate starts the executable, and the quick tests the package', async 
   for (const flag of ['--quick', '--package']) t.match(outputOf(flag), /note: .*quorate\.js$/m)
 })
 
-t.test("files that only compute run on the executable's Node.js, unless the package is tested", async (t) => {
-  const body = `console.log('# note: ' + process.title); ${PASSES}`
-  const pinnedWith = (...flags: string[]) =>
-    run({ 'sim/fine': body, 'crash/b': body }, {}, ['test.mjs', ...flags, '.js']).stdout.match(
-      /\w+(?=\.test.*\n.*note: pinned)/g,
-    )
-  if (process.platform === 'linux') t.same(pinnedWith(), ['fine'])
-  t.equal(pinnedWith('--package'), null)
+t.test('only files that only compute get the flags for that', async (t) => {
+  const body = `console.log('# note: ' + process.execArgv); ${PASSES}`
+  const { stdout } = run({ 'sim/fine': body, 'crash/b': body }, {}, ['test.mjs', '.js'])
+  t.same(stdout.match(/\w+(?=\.test.*\n.*note: .*--initial-old-space-size)/g), ['fine'])
 })
 
 t.test('SEED chooses other seeds, and is part of the command that replays a failure', async (t) => {

@@ -31,31 +31,16 @@ t.test('a Node.js that is too old gets a one-line error', async (t) => {
     scripts: Record<string, string>
   }
   const ofClone = ['start', 'test', 'prepare', 'build'].map((name) => scripts[name]!.split(' ').slice(1))
-  const run = (needed: string, words: string[]) => {
+  const run = (needed: number, words: string[]) => {
     writeFileSync(join(directory, 'package.json'), `{ "type": "module", "engines": { "node": ">=${needed}" } }`)
     return spawnSync(process.execPath, words, { cwd: directory, encoding: 'utf8' })
   }
-  const [major, minor] = process.versions.node.split('.').map(Number) as [number, number]
-  const next = `${major}.${minor + 1}`
-  for (const [needed, commands] of [
-    ['99', [['bin/quorate.js'], ...ofClone]],
-    [next, ofClone],
-  ] as const) {
-    for (const words of commands) {
-      const { status, stdout, stderr } = run(needed, [...words])
-      t.equal(
-        stderr,
-        `quorate needs Node.js ${needed} or newer. This is Node.js ${process.versions.node}.\n`,
-        words.join(' '),
-      )
-      t.same([status, stdout], [1, ''])
-    }
+  const major = parseInt(process.versions.node, 10)
+  for (const words of [['bin/quorate.js'], ...ofClone]) {
+    const { status, stdout, stderr } = run(major + 1, words)
+    const error = `quorate needs Node.js ${major + 1} or newer. This is Node.js ${process.versions.node}.\n`
+    t.same([status, stdout, stderr], [1, '', error], words.join(' '))
   }
-  t.match(
-    run(next, ['bin/quorate.js']).stderr,
-    /without being built/,
-    'an installed package needs only the major version',
-  )
-  for (const needed of [`${major}.${minor}`, `${major - 1}.999`])
-    t.equal(run(needed, ['-r', './bin/node-version.cjs', '-e', '0']).status, 0, needed)
+  for (const needed of [major, major - 1])
+    t.equal(run(needed, ['-r', './bin/node-version.cjs', '-e', '0']).status, 0, `${needed}`)
 })

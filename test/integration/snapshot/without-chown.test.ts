@@ -1,6 +1,6 @@
 // Imports etcd's data, and rotates a log, in a sandbox that kills the process for changing the owner of a file.
 import { execFileSync } from 'node:child_process'
-import { chmodSync, chownSync, existsSync, statSync, writeFileSync } from 'node:fs'
+import { chmodSync, chownSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { matches } from '#support/match.js'
@@ -9,11 +9,6 @@ import type { RangeResponse } from '../../support/messages.js'
 import { QUICK_START } from '../../support/reference-etcd.js'
 import { missing, repositoryRoot } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
-
-/** Node.js 20 copies files without chown, so a newer one runs the program if scripts/install/node.sh got it. */
-const NODE =
-  [26, 24].map((major) => join(repositoryRoot, `.reference/node-${major}/node_modules/.bin/node`)).find(existsSync) ??
-  process.execPath
 
 function compileSandbox(workbench: Workbench, ...flags: string[]): string {
   const sandbox = join(workbench.directory(), 'without-chown')
@@ -27,7 +22,7 @@ t.test(
   async (t) => {
     const workbench = new Workbench(t)
     const sandbox = compileSandbox(workbench)
-    const quorate = [NODE, join(repositoryRoot, 'bin/quorate.js')]
+    const quorate = [process.execPath, join(repositoryRoot, 'bin/quorate.js')]
     const member = (await workbench.startCluster({ kind: 'reference', size: 1, flags: QUICK_START })).members[0]!
     const key = Buffer.from('k')
     await member.client.call('KV/Put', { key, value: Buffer.from('of etcd') })
