@@ -72,6 +72,9 @@ function variableNear(variable: string): string | undefined {
   if (!variable.startsWith('ETCD_') || KNOWN_VARIABLES.has(variable)) return undefined
   // Only this exact name: with a slip, it may hold the key of a Kubernetes API server.
   if (variable === 'ETCD_ENCRYPTION_KEYS') return envVariableOf(KEYS)
+  // Another word in the place of ROOT is no slip: a shared file of variables has the passwords of clients too.
+  const owner = /^ETCD_([A-Z\d]+)_PASSWORD(?:_FILE)?$/.exec(variable)?.[1]
+  if (owner !== undefined && nearestName(owner, ['ROOT', 'QUORATE']) === undefined) return undefined
   const near = nearestName(withoutPrefix(variable), [...VARIABLES.keys()].map(withoutPrefix))
   return near === undefined ? undefined : `ETCD_${near}`
 }

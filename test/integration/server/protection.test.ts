@@ -355,6 +355,7 @@ t.test("Bitnami's variables give the password, and never show it", async (t) => 
     [{ env: { ETCD_ROOT_PASSWORD: '', ...ours } }, 'content of ours'],
     [{ env: { ETCD_ROOT_PASSWORD: '', ...none } }, undefined],
     [{ env: none }, undefined],
+    [{ env: { ETCD_PROD_PASSWORD: 'a', ETCD_RO_PASSWORD: 'b', ETCD_PROD2_PASSWORD_FILE: 'c' } }, undefined],
   ] satisfies [Given, string | undefined][]) {
     const { config, earlyLines, lines } = mustRun(given)
     t.equal((await setUp(config)).password, expected, JSON.stringify(given))
@@ -365,6 +366,8 @@ t.test("Bitnami's variables give the password, and never show it", async (t) => 
     [{ ETCD_ROOT_PASSWORD_FILE: '' }, file],
     [{ ALLOW_NONE_AUTHENTICATION: 'no' }, password],
     [{ ETCD_ROOT_PASWORD: 'hush' }, password],
+    [{ ETCD_ROT_PASSWORD: 'hush' }, password],
+    [{ ETCD_QUORATE_PASSWORD_FILE: 'path' }, ours],
     [{ ETCD_QUORATE_ROOT_PASSWORD: 'hush' }, ours],
   ] as const) {
     matches(t, errorOf({ env }), containing(Object.keys(remedy)[0]!))
