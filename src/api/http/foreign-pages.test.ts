@@ -16,6 +16,8 @@ const TRUSTED: TrustedPages = {
   },
 }
 const BROWSER = { 'Accept-Language': 'en' }
+/** A page can send these too. */
+const DENO = { 'Accept-Language': '*', 'User-Agent': 'Deno/2.9.6' }
 const WEBSOCKET = { 'Sec-WebSocket-Key': 'a' }
 const from = (Origin: string, Host = '10.0.0.2:2379') => ({ Origin, Host })
 const at = (Host: string) => from(`http://${Host}`, Host)
@@ -29,6 +31,10 @@ const CASES: readonly (readonly [Served, method: string, headers: Record<string,
   ['always', 'POST', { Host: 'service.test', ...BROWSER }],
   ['always', 'GET', { Host: 'service.test', 'Accept-Language': '*', 'Sec-Fetch-Mode': 'cors' }],
   ['always', 'GET', { Host: 'service.test', ...BROWSER }, '/readyz?verbose'],
+  ['always', 'GET', { Host: 'service.test', ...BROWSER }, '/livez/serializable_read'],
+  ['never', 'GET', { Host: 'service.test', ...BROWSER }, '/livez/../metrics'],
+  ['always', 'GET', { Host: 'service.test', ...DENO, 'Accept-Encoding': 'gzip,br' }],
+  ['never', 'GET', { Host: 'service.test', ...DENO, 'Accept-Encoding': 'gzip, deflate' }],
   ['always', 'GET', { Host: '[fd00::9]:1', ...BROWSER }],
   ['always', 'GET', { ...at('service.test:2379'), ...WEBSOCKET }],
   ['never', 'GET', { ...at('service.test:2379'), ...WEBSOCKET, 'User-Agent': 'Mozilla/5.0' }],

@@ -32,7 +32,7 @@ const LOGGED_MAX = 32
 /** A host name has at most 253 characters. */
 const SITE_LENGTH_MAX = 300
 /** Probes may pose as browsers, and a refusal would get the member restarted. These paths show only its health. */
-const PROBE = /^\/(?:health|livez|readyz)(?:\?|$)/
+const PROBE = /^\/(?:health|livez|readyz)(?:\/\w+)?(?:\?|$)/
 /**
  * Scripts of the status page, which hold no data. A browser asks for them with `Origin`, so behind a proxy that replaces
  * `Host` the page would stay blank, and could not name the value for `--cors`.
@@ -81,8 +81,12 @@ function isForeignRead(request: IncomingMessage, trusted: TrustedPages | undefin
   if (site !== undefined) return site !== 'same-origin' && site !== 'none' && headers['sec-fetch-dest'] !== 'document'
   // Every browser sends Accept-Language. So does Node's `fetch`, but with a Sec-Fetch-Mode and no Sec-Fetch-Site.
   const isBrowser = headers['accept-language'] !== undefined && headers['sec-fetch-mode'] === undefined
-  return isBrowser && !PROBE.test(url) && !isOwnHost(request, trusted)
+  return isBrowser && !isDeno(request) && !PROBE.test(url) && !isOwnHost(request, trusted)
 }
+
+/** Deno's `fetch` lacks Sec-Fetch-Mode. No browser has its Accept-Encoding, and a page cannot set that header. */
+const isDeno = ({ headers }: IncomingMessage): boolean =>
+  headers['accept-language'] === '*' && /^gzip, ?br$/.test(headers['accept-encoding'] ?? '')
 
 /** Reports whether this server has served the page. Behind a proxy with TLS, only the browser can tell. */
 const isOwnPage = (page: URL, request: IncomingMessage, trusted: TrustedPages | undefined): boolean =>
