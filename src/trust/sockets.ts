@@ -2,6 +2,7 @@
 // client. It is trusted if OpenSSL has verified it during the handshake, or else if Go's rules accept it. So every
 // certificate that etcd accepts works, and none stops working after an upgrade. The default CAs are the system's.
 
+import type { X509Certificate } from 'node:crypto'
 import {
   type ConnectionOptions,
   DEFAULT_CIPHERS,
@@ -16,7 +17,6 @@ import { asError } from '../base/index.js'
 import { PemParseCache } from './pem-parse-cache.js'
 import { serialText } from './revocation-list.js'
 import { type VerificationPurpose, UNKNOWN_CA } from './rules.js'
-import { type Chain, type ChainVerifier, SentChainChecker } from './sent-chains.js'
 import { systemCas } from './system-cas.js'
 import { type RuleViolation, TrustedCas } from './verify.js'
 
@@ -33,8 +33,8 @@ export interface ServerVerifyOptions extends ConnectionOptions {
 }
 
 const UNVERIFIED = 'tls: failed to verify certificate: '
-/** Shared by the whole process, because it limits a memory leak of Node.js (see sent-chains.ts). */
-const chains = new SentChainChecker(32 * 1024 * 1024)
+/** Maximum number of certificates in a chain that Go's rules verify. It bounds the search for a path. */
+const SENT_MAX = 32
 /**
  * Global caches, because HTTP agents and libraries pass on only a connection's options, and could not carry a cache.
  */
@@ -45,8 +45,8 @@ const casOf = (pems: readonly (string | Buffer)[]): TrustedCas =>
   parsedCas.get(pems, () => new TrustedCas(pems.map(String)))
 
 /**
- * Appends to a cipher list the OpenSSL security level that accepts the same keys as Go: RSA from 1024 bits. Node.js 20
- * has that level by default, but Node.js 24 a higher one. Bun and Deno have no levels.
+ * Appends to a cipher list the OpenSSL security level that accepts the same keys as Go: RSA from 1024 bits. Node.js
+ * has a higher one by default. Bun and Deno have no levels.
  */
 export const withGoKeySizes = (ciphers = DEFAULT_CIPHERS): string =>
   'bun' in process.versions || 'deno' in process.versions || ciphers.includes('@SECLEVEL')
@@ -81,11 +81,10 @@ export function clientCertificateError(
     if (socket.isSessionReused()) return 'tls: a resumed session cannot be verified'
     if (!hasCertificate(socket.getPeerCertificate())) return "tls: client didn't provide a certificate"
     if (!isVerified || revoked !== undefined) {
-      const nowMs = Date.now()
-      const verifier = isVerified
-        ? afterVerification(cas, revoked, { nowMs })
-        : goRulesVerifier(cas, { usage: 'client', hosts: [], nowMs }, revoked)
-      const refusal = chains.refusalOf(socket, verifier)
+      const sent = sentChain(socket)
+      const purpose = { usage: 'client', hosts: [], nowMs: Date.now() } as const
+      const refusal =
+        (isVerified ? undefined : goRulesError(sent, cas, purpose)?.message) ?? revocationIn(sent, revoked)
       if (refusal !== undefined) return refusal
     }
     socket.authorized = true
@@ -96,8 +95,6 @@ export function clientCertificateError(
 }
 
 export interface CurrentTrust {
-  /** The CAs with which the connection began its handshake. */
-  readonly context: TrustedCas
   readonly cas: TrustedCas
   /** Whether `cas` lacks one of the CAs that the connection has last passed. */
   readonly hasLostCa: boolean
@@ -108,9 +105,10 @@ export interface CurrentTrust {
  * Checks the other side of a verified connection again. Returns the reason if it has sent a revoked certificate, or if
  * its signatures no longer lead to a trusted CA. Dates do not count. Never throws.
  */
-export function openCertificateError(socket: TLSSocket, trust: CurrentTrust): string | undefined {
+export function openCertificateError(socket: TLSSocket, { cas, hasLostCa, revoked }: CurrentTrust): string | undefined {
   try {
-    return chains.refusalOf(socket, afterVerification(trust.cas, trust.revoked, trust), trust.context)
+    const sent = sentChain(socket)
+    return revocationIn(sent, revoked) ?? (hasLostCa && !cas.hasSignedPath(sent) ? UNVERIFIED + UNKNOWN_CA : undefined)
   } catch (error) {
     return UNVERIFIED + asError(error).message
   }
@@ -119,47 +117,29 @@ export function openCertificateError(socket: TLSSocket, trust: CurrentTrust): st
 /** `getPeerCertificate` returns null for a closed socket, and an empty object if no certificate was sent. */
 const hasCertificate = (certificate: PeerCertificate | null): boolean => certificate?.raw !== undefined
 
-export const goRulesVerifier = (
-  cas: TrustedCas,
-  purpose: VerificationPurpose,
-  revoked?: ReadonlySet<string>,
-  describe = textOf,
-): ChainVerifier => ({
-  cas,
-  nowMs: purpose.nowMs,
-  leafRefusal: (leaf) => describe(cas.leafRefusal(leaf, purpose)),
-  settle: (sent) => {
-    const refusal = revocationIn(sent, revoked)
-    return refusal === undefined ? undefined : { refusal }
-  },
-  refusalOf: (sent) => describe(cas.refusalOf(sent, purpose)) ?? revocationIn(sent, revoked),
-})
+/** A leaf, then other certificates. */
+type Chain = readonly [X509Certificate, ...X509Certificate[]]
 
 /**
- * Looks for revoked certificates in a chain that was verified already. A client could hide a revoked intermediate
- * behind another certificate with the same name, so a partial chain suffices only if its signatures lead to a trusted
- * CA. With `hasLostCa`, those of the whole chain must do so too. Without `nowMs`, dates do not count.
+ * Returns all certificates that the other side has sent. `getPeerCertificate(true)` would miss a second issuer of one
+ * name, such as a cross-signed twin, and never returns if trusted CAs form a cycle.
+ * @throws Error if there is none
  */
-const afterVerification = (
-  cas: TrustedCas,
-  revoked: ReadonlySet<string> | undefined,
-  { nowMs, hasLostCa = false }: { readonly nowMs?: number; readonly hasLostCa?: boolean },
-): ChainVerifier => ({
-  cas,
-  nowMs: nowMs ?? Date.now(),
-  leafRefusal: () => undefined,
-  settle: (sent) => {
-    const refusal = revocationIn(sent, revoked)
-    if (refusal !== undefined) return { refusal }
-    // If a trusted CA is revoked, the whole chain must be read, since the revocation counts only if that CA was sent.
-    return revocationIn(cas.anchors, revoked) === undefined && cas.hasSignedPath(sent, nowMs) ? { refusal } : undefined
-  },
-  refusalOf: (sent, isExact) =>
-    revocationIn(sent, revoked) ??
-    ((isExact && !hasLostCa) || cas.hasSignedPath(sent, nowMs) ? undefined : UNVERIFIED + UNKNOWN_CA),
-})
+function sentChain(socket: TLSSocket): Chain {
+  const leaf = socket.getPeerX509Certificate()
+  if (leaf === undefined) throw new Error('the connection has no certificate')
+  const others = new Set<X509Certificate>()
+  for (let next = leaf.issuerCertificate; next && next !== leaf && !others.has(next); next = next.issuerCertificate)
+    others.add(next)
+  return [leaf, ...others]
+}
 
-const textOf = (refusal: RuleViolation | undefined): string | undefined => refusal && UNVERIFIED + refusal.text
+function goRulesError(sent: Chain, cas: TrustedCas, purpose: VerificationPurpose): CertificateRefused | undefined {
+  if (sent.length > SENT_MAX) return new CertificateRefused(`x509: a chain of more than ${SENT_MAX} certificates`)
+  // As in Go, a fault of the leaf is reported before a missing path.
+  const violation = cas.leafRefusal(sent[0], purpose) ?? cas.refusalOf(sent, purpose)
+  return violation && new CertificateRefused(UNVERIFIED + violation.text, violation.outOfDate)
+}
 
 function revocationIn(chain: Chain, revoked: ReadonlySet<string> | undefined): string | undefined {
   const serial = chain.map(({ serialNumber }) => serialText(serialNumber)).find((one) => revoked?.has(one))
@@ -199,7 +179,7 @@ function contextOf({ ca, cert, key, ciphers, minVersion, maxVersion }: ServerVer
 export class CertificateRefused extends Error {
   readonly outOfDate: RuleViolation['outOfDate']
 
-  constructor(message: string, outOfDate: RuleViolation['outOfDate']) {
+  constructor(message: string, outOfDate?: RuleViolation['outOfDate']) {
     super(message)
     this.outOfDate = outOfDate
   }
@@ -217,15 +197,15 @@ export function serverCertificateError(socket: TLSSocket, options: ServerVerifyO
     const name = (servername || host || 'localhost').replace(/%.*$/, '')
     const hosts = otherName === undefined ? [name] : [name, otherName]
     const trusted = (): TrustedCas => (ca === undefined ? systemCas().all : casOf([ca].flat()))
-    if (!(socket.authorized && hosts.some((one) => checkServerIdentity(one, certificate) === undefined))) {
-      let last: RuleViolation | undefined
-      const purpose = { usage: 'server', hosts, nowMs: Date.now() } as const
-      const verifier = goRulesVerifier(trusted(), purpose, revoked, (violation) => textOf((last = violation)))
-      const refusal = chains.refusalOf(socket, verifier)
-      if (refusal !== undefined) return new CertificateRefused(refusal, last?.outOfDate)
-    } else if (revoked !== undefined) {
-      const refusal = chains.refusalOf(socket, afterVerification(trusted(), revoked, { nowMs: Date.now() }))
-      if (refusal !== undefined) return new CertificateRefused(refusal, undefined)
+    const isVerified = socket.authorized && hosts.some((one) => checkServerIdentity(one, certificate) === undefined)
+    if (!isVerified || revoked !== undefined) {
+      const sent = sentChain(socket)
+      const error = isVerified
+        ? undefined
+        : goRulesError(sent, trusted(), { usage: 'server', hosts, nowMs: Date.now() })
+      if (error !== undefined) return error
+      const revocation = revocationIn(sent, revoked)
+      if (revocation !== undefined) return new CertificateRefused(revocation)
     }
     const refusal = checkCertificate?.(certificate)
     if (refusal === undefined) onVerified?.(socket, trusted())

@@ -1,15 +1,23 @@
 // The verdicts themselves are compared with etcd's and with Go's in test/compat/certificates.
 
 import { X509Certificate } from 'node:crypto'
+import { once } from 'node:events'
 import { mkdirSync, writeFileSync } from 'node:fs'
+import type { AddressInfo } from 'node:net'
 import { delimiter } from 'node:path'
-import { type TLSSocket, rootCertificates } from 'node:tls'
+import { type TLSSocket, connect, createServer, rootCertificates } from 'node:tls'
 import t from 'tap'
 import { matches } from '#support/match.js'
 import { CertificateLab } from '#support/net/tls/certificates.js'
 import { hostMismatchReason } from './names.js'
-import { SentChainChecker } from './sent-chains.js'
-import { goRulesVerifier } from './sockets.js'
+import { serialText } from './revocation-list.js'
+import {
+  clientCasOf,
+  clientCertificateError,
+  deferredVerifyOptions,
+  openCertificateError,
+  serverCertificateError,
+} from './sockets.js'
 import { readSystemCas } from './system-cas.js'
 import { TrustedCas } from './verify.js'
 
@@ -25,10 +33,8 @@ lab.certificate('ca', 'middle', CA)
 crossSign('other', 'middle', 'twin')
 crossSign('other', 'third', 'third-by-other')
 crossSign('third', 'other', 'other-by-third')
-for (const name of ['a', 'b', 'c']) lab.certificate('middle', name)
-const read = (name: string): X509Certificate => new X509Certificate(lab.read(`${name}.crt`))
-const casOf = (...names: string[]): TrustedCas => new TrustedCas(names.map((name) => lab.text(`${name}.crt`)))
-const DAY_MS = 86_400_000
+lab.certificate('middle', 'leaf')
+const pemsOf = (names: readonly string[]): string[] => names.map((name) => lab.text(`${name}.crt`))
 
 t.test('a wildcard stands for one whole label', async (t) => {
   const names = { dns: ['*.local', 'x*.a.test', 'B.test'], ips: [], emails: [], uris: [] }
@@ -39,105 +45,57 @@ t.test('a wildcard stands for one whole label', async (t) => {
   )
 })
 
-/** Connections of a runtime that leaks the whole chain, and links only the first two certificates. */
-class LeakingRuntime {
-  wholeReads = 0
-  linkedReads = 0
-  cas = casOf('ca')
-  nowMs = Date.parse(read('c').validFrom)
-  revoked = new Set<string>()
-  readonly #chains: SentChainChecker
-
-  constructor(lostBytesMax: number) {
-    this.#chains = new SentChainChecker(lostBytesMax)
-  }
-
-  verdict(...names: string[]): string {
-    const chain = names.map(read)
-    const once = [chain.reduceRight((above, one) => Object.defineProperty(one, 'issuerCertificate', { value: above }))]
-    const socket = {
-      getPeerCertificate: (isLinked: boolean) => {
-        if (isLinked) this.linkedReads++
-        return { raw: chain[0]!.raw, issuerCertificate: isLinked ? { raw: chain[1]!.raw } : undefined }
-      },
-      getPeerX509Certificate: () => {
-        this.wholeReads += once.length
-        return once.pop() ?? read(names[0]!)
-      },
-    }
-    const verifier = goRulesVerifier(this.cas, { usage: 'client', hosts: [], nowMs: this.nowMs }, this.revoked)
-    return this.#chains.refusalOf(socket as unknown as TLSSocket, verifier) ?? 'admitted'
-  }
+/**
+ * Connects two sides that both send `leaf` and then `others`. Returns the verdicts of the listener and the dialer,
+ * and then theirs for the open connection, as if a CA had been removed.
+ */
+async function verdicts(
+  others: readonly string[],
+  trusted: readonly string[],
+  revokedName?: string,
+): Promise<string[]> {
+  const pair = { cert: pemsOf(['leaf', ...others]).join(''), key: lab.text('leaf.key') }
+  const { ca, cas } = clientCasOf(pemsOf(trusted))
+  const revoked =
+    revokedName === undefined
+      ? undefined
+      : new Set([serialText(new X509Certificate(lab.read(`${revokedName}.crt`)).serialNumber)])
+  const server = createServer({ ...pair, ca, requestCert: true, rejectUnauthorized: false })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const options = { ...pair, ca, revoked, host: '127.0.0.1', port: (server.address() as AddressInfo).port }
+  const dialed = connect(deferredVerifyOptions(options))
+  const [[accepted]] = (await Promise.all([once(server, 'secureConnection'), once(dialed, 'secureConnect')])) as [
+    [TLSSocket],
+    unknown,
+  ]
+  const errors = [
+    clientCertificateError(accepted, cas, revoked),
+    serverCertificateError(dialed, options)?.message,
+    ...[accepted, dialed].map((socket) => openCertificateError(socket, { cas, hasLostCa: true, revoked })),
+  ]
+  for (const socket of [accepted, dialed]) socket.destroy()
+  server.close()
+  return errors.map((error) => error ?? 'admitted')
 }
+const everywhere = <T>(verdict: T): T[] => [verdict, verdict, verdict, verdict]
 
-t.test('an expired or revoked client costs no leaking read', async (t) => {
-  const runtime = new LeakingRuntime(1)
-  for (const name of ['a', 'middle']) {
-    runtime.revoked = new Set([BigInt(`0x${read(name).serialNumber}`).toString(16)])
-    t.match(runtime.verdict('a', 'middle'), /revoked$/)
-  }
-  runtime.nowMs += 31 * DAY_MS
-  t.match(runtime.verdict('a', 'middle'), /expired/)
-  t.equal(runtime.wholeReads, 0)
+t.test('every certificate that was sent counts, on both sides and when it is read again', async (t) => {
+  matches(t, await verdicts(['twin'], ['ca']), everywhere(/unknown authority$/))
+  t.same(await verdicts(['twin', 'middle'], ['ca']), everywhere('admitted'), 'the second issuer of one name')
+  matches(t, await verdicts(['middle', 'third'], ['ca'], 'third'), everywhere(/revoked$/), 'one that no path needs')
+  t.same(await verdicts(['middle'], ['ca'], 'ca'), everywhere('admitted'), 'a revoked CA that was not sent')
 })
 
-t.test('a refused chain is read again ever more rarely, and a mended one is admitted', async (t) => {
-  const runtime = new LeakingRuntime(Infinity)
-  const verdicts = new Set<string>()
-  for (let i = 0; i < 100; i++, runtime.nowMs += 1000) verdicts.add(runtime.verdict('a', 'twin'))
-  matches(t, [...verdicts], [/unknown authority$/])
-  t.equal(runtime.wholeReads, 7)
-  t.equal(runtime.verdict('a', 'middle'), 'admitted', 'at once with another intermediate')
-  runtime.cas = casOf('other')
-  t.equal(runtime.verdict('a', 'twin'), 'admitted', 'at once with other CAs')
-  runtime.cas = casOf('ca')
-  runtime.nowMs += 3_600_000
-  t.equal(runtime.verdict('a', 'twin', 'middle'), 'admitted', 'after the wait with a further intermediate')
+t.test("only a handshake that needs Go's rules is limited to 32 certificates", async (t) => {
+  const padding = (count: number): string[] => new Array<string>(count).fill('third')
+  t.same(await verdicts(padding(31), ['middle']), everywhere('admitted'))
+  matches(t, await verdicts(padding(32), ['middle']), [/more than 32/, /more than 32/, 'admitted', 'admitted'])
+  t.same(await verdicts(['middle', ...padding(32)], ['ca'], 'other'), everywhere('admitted'))
 })
 
-t.test('once reading whole chains has leaked all the memory that it may', async (t) => {
-  // Node.js links a leaf to `twin`, whose CA is not trusted. Only a read of the whole chain finds `middle`.
-  const crossSigned = (leaf: string): string[] => [leaf, 'twin', 'middle']
-  const [known, unknown] = [crossSigned('a'), crossSigned('c')]
-  const exhaustedRuntime = (): LeakingRuntime => {
-    const runtime = new LeakingRuntime(1)
-    runtime.verdict(...known)
-    return runtime
-  }
-
-  await t.test('a chain that was admitted before is admitted without another read', async (t) => {
-    const runtime = exhaustedRuntime()
-    t.equal(runtime.verdict(...known), 'admitted')
-    t.equal(runtime.wholeReads, 1)
-  })
-
-  await t.test('that chain is refused when its CA is no longer trusted', async (t) => {
-    const runtime = exhaustedRuntime()
-    runtime.cas = casOf('third')
-    t.match(runtime.verdict(...known), /unknown authority/)
-    t.equal(runtime.wholeReads, 1)
-  })
-
-  await t.test('a new chain that Node.js links correctly is admitted', async (t) => {
-    const runtime = exhaustedRuntime()
-    t.equal(runtime.verdict('b', 'middle'), 'admitted')
-    t.equal(runtime.wholeReads, 1)
-  })
-
-  await t.test('a new cross-signed chain is refused until its issuer is trusted, as the error advises', async (t) => {
-    const runtime = exhaustedRuntime()
-    t.match(runtime.verdict(...unknown), /unknown authority .*add the issuing CA/)
-    runtime.cas = casOf('middle')
-    t.equal(runtime.verdict(...unknown), 'admitted')
-    t.equal(runtime.wholeReads, 1)
-  })
-})
-
-t.test('Node.js is never asked to walk trusted CAs that form a cycle', async (t) => {
-  const runtime = new LeakingRuntime(Infinity)
-  runtime.cas = casOf('ca', 'third-by-other', 'other-by-third')
-  t.same([runtime.verdict('a', 'middle'), runtime.linkedReads], ['admitted', 0])
-  t.equal(casOf('ca', 'middle', 'twin', 'third-by-other', 'other').hasCycle, false)
+t.test('trusted CAs may form a cycle', async (t) => {
+  t.same(await verdicts(['twin'], ['third-by-other', 'other-by-third']), everywhere('admitted'))
+  t.equal(new TrustedCas(pemsOf(['ca', 'middle', 'twin', 'third-by-other', 'other'])).withoutCycles(), undefined)
 })
 
 t.test("finds the system's CAs like Go, and takes those of Node.js only without a store", async (t) => {

@@ -80,7 +80,7 @@ export class TrustedCas {
     return (this.#anchors ??= certificatesIn(this.#pems.join('\n')))
   }
 
-  /** Hash of the CAs' PEM text, for use in cache keys. */
+  /** Hash of the CAs' PEM text, for quick comparisons. */
   get digest(): string {
     return (this.#digest ??= createHash('sha256').update(this.#pems.join('\n')).digest('base64'))
   }
@@ -95,11 +95,6 @@ export class TrustedCas {
     if (this.#compared?.digest !== other.digest)
       this.#compared = { digest: other.digest, isIncluded: other.anchors.every((anchor) => this.has(anchor)) }
     return this.#compared.isIncluded
-  }
-
-  /** Tells whether CAs may have signed each other in a cycle, so that following their issuers would never end. */
-  get hasCycle(): boolean {
-    return this.withoutCycles() !== undefined
   }
 
   /**
@@ -144,14 +139,9 @@ export class TrustedCas {
     return pathRefusal([leaf], purpose, this.has(leaf))
   }
 
-  /**
-   * Tells whether signatures lead from the leaf to an anchor, through certificates that are valid at `nowMs` if that is
-   * given. Applies no other rule.
-   */
-  hasSignedPath(sent: readonly X509Certificate[], nowMs?: number): boolean {
-    const isCurrent = (one: X509Certificate): boolean =>
-      nowMs === undefined || (Date.parse(one.validFrom) <= nowMs && nowMs <= Date.parse(one.validTo))
-    for (const path of this.#paths(sent)) if (!('rule' in path) && path.every(isCurrent)) return true
+  /** Tells whether signatures lead from the leaf to an anchor. Applies no other rule. */
+  hasSignedPath(sent: readonly X509Certificate[]): boolean {
+    for (const path of this.#paths(sent)) if (!('rule' in path)) return true
     return false
   }
 

@@ -199,7 +199,7 @@ function crowd(t: Test) {
   const onClose: (() => void)[] = []
   const add = (trusted: TrustedCas): void => {
     const socket = {
-      getPeerCertificate: () => ({}),
+      getPeerX509Certificate: () => undefined,
       once: (_event: string, listener: () => void) => onClose.push(listener),
       emit: () => counts.asked++,
       destroy: () => counts.closed++,

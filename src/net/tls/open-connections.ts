@@ -43,8 +43,7 @@ interface Trust {
 interface Connection {
   /** Rises with each connection. */
   readonly number: number
-  /** The CAs of the handshake, and the CAs and revoked serial numbers that the connection has last passed. */
-  readonly context: TrustedCas
+  /** The CAs and revoked serial numbers that the connection has last passed. */
   cas: TrustedCas
   serials: ReadonlySet<string> | undefined
 }
@@ -71,7 +70,7 @@ export class OpenConnections {
   add(socket: TLSSocket, cas: TrustedCas, serials: ReadonlySet<string> | undefined): void {
     const { clock, revoked, cas: caFile } = this.#options
     if (socket.destroyed || (caFile === undefined && revoked === undefined)) return
-    this.#connections.set(socket, { number: ++this.#count, context: cas, cas, serials })
+    this.#connections.set(socket, { number: ++this.#count, cas, serials })
     this.#timer ??= clock.every(CHECK_MS, () => this.#check())
     // A handshake may begin before a file changes, and end after the sweep.
     const applied = this.#applied
@@ -119,7 +118,7 @@ export class OpenConnections {
   #judge(socket: TLSSocket, connection: Connection, { cas = connection.cas, serials }: Trust): void {
     const hasLostCa = !cas.includes(connection.cas)
     if (hasLostCa || (serials !== undefined && serials !== connection.serials && serials.size > 0)) {
-      const error = openCertificateError(socket, { context: connection.context, cas, hasLostCa, revoked: serials })
+      const error = openCertificateError(socket, { cas, hasLostCa, revoked: serials })
       if (error !== undefined) return this.#close(socket, error)
     }
     connection.cas = cas

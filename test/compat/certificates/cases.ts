@@ -228,6 +228,11 @@ const PLANS: Readonly<Record<string, (make: Maker) => Plan>> = {
     const { sent, trusted } = line({})(make)
     return { sent: [...sent, ...trusted], trusted, revoked: trusted[0]! }
   },
+  'revoked certificate that is sent without need': (make) => {
+    const { sent, trusted } = line({})(make)
+    const extra = make.ca(trusted[0])
+    return { sent: [...sent, extra], trusted, revoked: extra }
+  },
   'revoked intermediate behind its expired twin': (make) => {
     const plan = PLANS['expired twin of the intermediate']!(make)
     return { ...plan, revoked: plan.sent[2]! }

@@ -153,7 +153,7 @@ export function compareVerdicts(t: Test, dials: 'all cases' | 'main cases'): voi
     lab.certificate('ca', 'own')
     lab.revoke('ca', ...all.flatMap(({ revokedFile }) => revokedFile ?? []))
   }
-  // One cycle in the trusted file changes how every chain is read, so cycles have a run of their own.
+  // A cycle in the trusted file changes which CAs a dialer gives to OpenSSL, so cycles have a run of their own.
   for (const [trust, hasCycle] of [
     ['roots', false],
     ['issuers', false],
@@ -169,7 +169,7 @@ export function compareVerdicts(t: Test, dials: 'all cases' | 'main cases'): voi
       const workbench = new Workbench(t)
       const caFile = lab.path(`${trust}.pem`)
       writeFileSync(caFile, lab.text('ca.crt') + clients.map(({ trusted }) => trusted[trust]).join(''))
-      t.equal(new TrustedCas([readFileSync(caFile)]).hasCycle, hasCycle)
+      t.equal(new TrustedCas([readFileSync(caFile)]).withoutCycles() !== undefined, hasCycle)
       const compare = (where: string, ours: readonly boolean[], theirs: readonly boolean[]): void => {
         const cases = where.includes('dials') ? servers : clients
         const isListed = (name: string, isAdmitted: boolean): boolean =>
