@@ -1,4 +1,4 @@
-// Versions of etcd, quorate and Node.js: `major.minor.patch`. Comparisons use only major and minor, as etcd's members do.
+// Versions of etcd and quorate: `major.minor.patch`. Comparisons use only major and minor, as etcd's members do.
 // Loading the package `semver` for this would cost every member 100 KiB of heap.
 
 const NUMBERS = /^v?(\d+)(?:\.(\d+))?(?:\.(\d+))?/

@@ -10,7 +10,7 @@ const BACKLOG = 2 ** 31 - 1
  * clients would reach any of several stores, and a socket that serves as a lock would have several holders.
  * @throws Error with the `code` of the system
  */
-export const listen = (server: Server, target: ListenOptions & { readonly reusePort?: boolean }): Promise<void> =>
+export const listen = (server: Server, target: ListenOptions): Promise<void> =>
   new Promise((resolve, reject) => {
     server.once('error', reject)
     server.listen({ ...target, backlog: BACKLOG, exclusive: true }, () => {

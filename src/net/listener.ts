@@ -51,7 +51,7 @@ export interface ListenerOptions {
   readonly onDropped?: (() => void) | undefined
   /** Time within which a connection must show its protocol. */
   readonly headerTimeoutMs: number
-  /** SO_REUSEPORT on TCP. Versions of Node.js before 22.12 ignore it, so the configuration refuses it there. */
+  /** SO_REUSEPORT on TCP. */
   readonly reusePort?: boolean
 }
 

@@ -8,7 +8,7 @@ import type { ServicePort } from '../net/index.js'
 
 /** Properties of the machine for the log line `starting an etcd server`. */
 export interface MachineFacts {
-  /** Version of Node.js, for example `v20.20.2`. */
+  /** Version of Node.js, for example `v26.15.1`. */
   readonly nodeVersion: string
   /** Operating system and architecture, by Go's names. */
   readonly os: string

@@ -1,12 +1,8 @@
 // Flags of the member itself: storage, timing, listeners, limits.
 
-import { WORKS, noEffect, worksWithLimit, row } from './flag-row.js'
+import { WORKS, noEffect, row } from './flag-row.js'
 
 const NO_BBOLT = 'the store is not a bbolt database'
-/**
- * Names the versions of Node.js that support --socket-reuse-port. On others, a member with that flag does not start.
- */
-export const REUSE_PORT_NEEDS = 'needs Node.js 22.12, or 23.1 and later'
 
 export const memberFlags = {
   name: row('string', 'default', WORKS, 'Name of this member, its key in --initial-cluster.'),
@@ -98,7 +94,7 @@ export const memberFlags = {
   'grpc-keepalive-min-time': row('duration', '5s', WORKS, 'Shortest allowed interval between two pings of a client.'),
   'grpc-keepalive-interval': row('duration', '2h', WORKS, 'Idle time after which the server pings a client.'),
   'grpc-keepalive-timeout': row('duration', '20s', WORKS, 'Timeout of a ping, after which the connection is closed.'),
-  'socket-reuse-port': row('bool', 'false', worksWithLimit(REUSE_PORT_NEEDS), 'Set SO_REUSEPORT on listeners.', {
+  'socket-reuse-port': row('bool', 'false', WORKS, 'Set SO_REUSEPORT on listeners.', {
     fileKey: 'socket-options.reuse-port',
   }),
   'socket-reuse-address': row(

@@ -95,7 +95,7 @@ export const flagHelp = (): string =>
   `${flagList()}\nCommands (each has --help; "quorate" is another name of "etcd"):\n\n${COMMANDS}\n`
 
 export interface RuntimeNames {
-  /** Version of Node.js, such as `v20.20.2`. */
+  /** Version of Node.js, such as `v26.15.1`. */
   readonly nodeVersion: string
   /** Go's names: `linux`, `amd64`. */
   readonly os: string

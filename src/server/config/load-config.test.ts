@@ -141,24 +141,6 @@ t.test('errors of the start are fatal and attributed to discovery', async (t) =>
   }
 })
 
-t.test('refuses to share a port between processes where the runtime cannot', async (t) => {
-  const platform = (nodeVersion: string) => ({ nodeVersion })
-  const argv = ['--socket-reuse-port']
-  for (const nodeVersion of ['v20.20.2', 'v22.11.0', 'v23.0.0']) {
-    const message = 'not supported: --socket-reuse-port needs Node.js 22.12, or 23.1 and later'
-    matches(
-      t,
-      mustExit({ argv, platform: platform(nodeVersion) }).lines.at(-1),
-      { level: 'fatal', message },
-      nodeVersion,
-    )
-  }
-  for (const nodeVersion of ['v22.12.0', 'v23.1.0', 'v24.0.0', 'v30.1.0']) {
-    t.equal(mustRun({ argv, platform: platform(nodeVersion) }).config.flags['socket-reuse-port'], true, nodeVersion)
-  }
-  t.equal(mustRun({ platform: platform('v20.20.2') }).config.flags['socket-reuse-port'], false)
-})
-
 t.test('derives values from others', async (t) => {
   const { config } = mustRun({ argv: ['--name=m', '--heartbeat-interval=250', '--election-timeout=5100'] })
   matches(t, config, {

@@ -23,7 +23,7 @@ import { secretSettingsProblem, useBitnamiPassword } from './secret-settings.js'
 import type { LoggingConfig } from './server-config.js'
 import { parseRetention } from './retention.js'
 import { Settings } from './settings.js'
-import { startProblem, unsupportedFlagError } from './start-checks.js'
+import { startProblem } from './start-checks.js'
 import { strayKeyProblem } from './stray-keys.js'
 import { UNSET_ADVERTISE, validate } from './validate.js'
 import { parseCluster } from './urls.js'
@@ -218,8 +218,6 @@ class Loading {
     if (!cluster.ok) return failedStart(`error setting up initial cluster: ${cluster.error}`)
     const retention = parseRetention(settings.get('auto-compaction-mode'), settings.get('auto-compaction-retention'))
     if (!retention.ok) return failedStart(retention.error)
-    const refused = unsupportedFlagError(settings, platform.nodeVersion)
-    if (refused !== undefined) return line('fatal', refused)
     return { authToken: authToken.value, cluster: cluster.value, retention: retention.value }
   }
 }

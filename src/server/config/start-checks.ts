@@ -1,7 +1,5 @@
 // Checks that etcd makes during the start. Their errors appear in the fatal line `discovery failed`.
 
-import { isLowerVersion, parseVersion, shortVersion } from '../../base/index.js'
-import { REUSE_PORT_NEEDS } from './flags-member.js'
 import { quote, quoteList } from './go-text.js'
 import type { Settings } from './settings.js'
 import { isTls } from './urls.js'
@@ -95,14 +93,3 @@ const allowedNamesProblem = (settings: Settings): string | undefined => {
     ) ?? clash(settings.get('cert-file'), settings.clientCommonNames, settings.get('client-cert-allowed-hostname'))
   )
 }
-
-/** Returns the error if the runtime does not support a requested feature. */
-export const unsupportedFlagError = (settings: Settings, nodeVersion: string): string | undefined =>
-  settings.get('socket-reuse-port') && !hasReusePort(nodeVersion)
-    ? `not supported: --socket-reuse-port ${REUSE_PORT_NEEDS}`
-    : undefined
-
-/** Node.js has `reusePort` from 22.12 on, except in 23.0. An unknown version is assumed to have it. */
-const hasReusePort = (nodeVersion: string): boolean =>
-  parseVersion(nodeVersion).major === 0 ||
-  (!isLowerVersion(nodeVersion, '22.12') && shortVersion(nodeVersion) !== '23.0')
