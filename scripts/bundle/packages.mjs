@@ -1,7 +1,6 @@
 // Rules for third-party packages in the bundle.
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
 
 /** Packages that load from their own file on first use of an export: package -> file. src/ imports them as usual. */
 export const LATE_PACKAGES = new Map([
@@ -30,7 +29,7 @@ const AWS_PACKAGES = /^@(aws-sdk|smithy)\//
 /**
  * - `LATE_PACKAGES` become modules of getters.
  * - Built-in modules and the packages `outside` are required, not imported: an import reads every property of a module,
- *   also lazy ones. `import 'node:http'` costs 40 ms on Node.js 24, since it loads undici.
+ *   also lazy ones. `import 'node:http'` would load undici.
  * - A script requires them behind `import()` too, which the sandboxes of Jest and Vitest refuse.
  * - src/ gets each name of a built-in module as one variable. For a CommonJS module, esbuild would give each importing
  *   file a getter for every property: 8,000 in the server.
@@ -70,9 +69,8 @@ export const packages = (root, outside, isLate = false) => ({
       if (kind === 'dynamic-import') return { path, namespace: 'named' }
       return LATE_PACKAGES.has(path) ? { path, namespace: 'late' } : undefined
     })
-    onLoad({ filter: /.*/, namespace: 'named' }, async ({ path }) => {
-      // Before 20.19 and 22.12, Node.js cannot require an ES module.
-      const loaded = await import(pathToFileURL(require.resolve(path)))
+    onLoad({ filter: /.*/, namespace: 'named' }, ({ path }) => {
+      const loaded = require(path)
       const names = Object.keys(loaded.default ?? loaded).filter((name) => name !== 'default')
       const file = LATE_PACKAGES.has(path) ? `./${LATE_PACKAGES.get(path)}` : path
       const contents = `const all = require('${file}')\nexport default all\nexport const { ${names.join(', ')} } = all`

@@ -38,8 +38,8 @@ export async function script(root, { banner = '', define, isLate, plugins = [], 
     plugins: [...plugins, parts(root), packages(root, outside, isLate)],
   })
   const outputText = (ending) => outputFiles.find(({ path }) => path.endsWith(ending))?.text
-  // `import()` in a script is missing before Node.js 20.12 and experimental since, so a plain module does it. The new
-  // word is as long as the old one: the source map stays right.
+  // `import()` in a script is experimental, so a plain module does it. The new word is as long as the old one: the
+  // source map stays right.
   const imports = Object.values(metafile.outputs).flatMap((output) => output.imports)
   const paths = [...new Set(imports.filter(({ kind }) => kind === 'dynamic-import').map(({ path }) => `"${path}"`))]
   // esbuild may break a long line before or inside the path.

@@ -1,5 +1,5 @@
 // IP addresses, networks and `host:port`, by the rules of Go's package net. Errors about `host:port` have Go's texts.
-// On Node.js 20, `net.isIP` would add 4 ms to a start, and `net.BlockList` takes twice as long for each request.
+// Node.js differs: `net.isIP` accepts a zone, and in a `net.BlockList`, ::/0 contains IPv4 addresses.
 
 import { type ParseResult, parseFailure, parseSuccess } from './parsed.js'
 

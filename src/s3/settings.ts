@@ -40,8 +40,6 @@ export interface S3Environment {
  */
 export function s3Environment(warn?: Warn, connections?: AgentOptions): S3Environment {
   const { AWS_CA_BUNDLE: caFile, AWS_REGION, AWS_DEFAULT_REGION } = process.env
-  // Silence the SDK's warning about the Node.js version, which is meant for developers and not for operators.
-  process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED = 'true'
   return {
     wallMs: () => systemClock.wallMs(),
     region: AWS_REGION || AWS_DEFAULT_REGION || undefined,

@@ -1,4 +1,4 @@
-// A stack of open resources, like the AsyncDisposableStack that Node.js 20 lacks.
+// A stack of open resources. Unlike an AsyncDisposableStack, it also closes what is added while it closes.
 
 import type { Logger } from '../env/index.js'
 

@@ -11,8 +11,8 @@ import { HTTP2_LIMITS } from './limits.js'
 const READ_BYTES = 64 * 1024
 
 /**
- * Symbols of the fields that `onread` sets in Node.js 20. They are internal: where they are missing, sockets are read
- * as usual.
+ * Symbols of the fields that `onread` sets. They are internal to Node.js: where they are missing, sockets are read as
+ * usual.
  */
 const SYMBOLS = ['kBuffer', 'kBufferCb', 'kBufferGen'] as const
 

@@ -1,5 +1,5 @@
-// Runs a CommonJS file of the bundle with a code cache of its own. Node.js' cache exists only from 22.1 on, and
-// affects all other code in the process. The cache holds only functions that have run: V8 reads all of it into its heap.
+// Runs a CommonJS file of the bundle with a code cache of its own. Node.js' cache would affect all other code in the
+// process. This one holds only functions that have run: V8 reads all of it into its heap.
 //
 //   SCRIPT-KEY.code   code, as V8 serialises it
 //                     u32 CRC-32 of the source and the code
@@ -37,7 +37,7 @@ export interface LoadedScript {
 
 type Checksum = (bytes: Uint8Array | string, before?: number) => number
 
-/** Modules that may have `crc32`. Node.js has it from 20.15 on. */
+/** Modules that have `crc32`. A server loads the addon anyway, and `node:zlib` would add 3 ms to its start. */
 const ADDON = '@node-rs/crc32'
 const BUILT_IN = 'node:zlib'
 const LONG_RUN_MS = 3000
@@ -101,8 +101,7 @@ function compiled(
     new Script(source.toString(isAscii(source) ? 'latin1' : 'utf8'), { filename: path, cachedData })
   if (env['NODE_DISABLE_COMPILE_CACHE'] !== undefined) return { script: compile() }
 
-  const crc32In = (module: string) => (createRequire(path)(module) as { crc32?: Checksum }).crc32
-  const crc32 = crc32In(checksums) ?? crc32In(ADDON)!
+  const { crc32 } = createRequire(path)(checksums) as { crc32: Checksum }
   const sourceSum = crc32(source)
   const sumOf: Checksum = (code) => crc32(code, sourceSum)
   const name = nameOf(path, crc32)
@@ -176,17 +175,11 @@ const remove = (file: string): void => {
   }
 }
 
-/** Node.js 20 has resizable buffers, the types of ES2023 do not. */
-const Resizable = ArrayBuffer as unknown as new (
-  sizeBytes: number,
-  options: { maxByteLength: number },
-) => ArrayBuffer & { resize(sizeBytes: number): void }
-
 /**
  * Reads files into buffers that `release` frees at once. Ordinary buffers would stay until a full garbage collection.
  */
 class BorrowedFiles {
-  readonly #memories: InstanceType<typeof Resizable>[] = []
+  readonly #memories: ArrayBuffer[] = []
 
   /** Returns the file's bytes, with the ASCII texts `before` and `after` around them. */
   read(path: string, before = '', after = ''): Buffer {
@@ -214,7 +207,7 @@ class BorrowedFiles {
   /** Allocates a buffer that starts with `before`, ends with `after`, and has `fileBytes` free between them. */
   #allocate(before: string, fileBytes: number, after: string): Buffer {
     const sizeBytes = before.length + fileBytes + after.length
-    const memory = new Resizable(sizeBytes, { maxByteLength: sizeBytes })
+    const memory = new ArrayBuffer(sizeBytes, { maxByteLength: sizeBytes })
     this.#memories.push(memory)
     const bytes = Buffer.from(memory)
     bytes.write(before)

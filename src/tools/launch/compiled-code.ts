@@ -1,7 +1,7 @@
 // Manages the directory of V8's code cache. Without the cache, compiling takes a third of the start-up time.
 
 import { existsSync, lstatSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs'
-import nodeModule from 'node:module'
+import { enableCompileCache } from 'node:module'
 import { isAbsolute, join, resolve } from 'node:path'
 import { errorCode } from '../../base/index.js'
 
@@ -14,15 +14,13 @@ const KEPT_MS = 30 * 24 * 3600 * 1000
 const WRITABLE_BY_OTHERS = 0o022
 
 /**
- * Lets Node.js 22.1 and later cache the ES modules of the subcommands in `cacheDirectory`. If NODE_COMPILE_CACHE is
- * set, Node.js uses that directory by itself. Never fails: without a directory the code is compiled.
+ * Lets Node.js cache the ES modules of the subcommands in `cacheDirectory`. If NODE_COMPILE_CACHE is set, Node.js
+ * uses that directory by itself. Never fails: without a directory the code is compiled.
  */
 export const useCompiledCode = (env: NodeJS.ProcessEnv = process.env): void => {
-  // Older versions lack the function.
-  const enable: unknown = Reflect.get(nodeModule, 'enableCompileCache')
-  if (typeof enable !== 'function' || env['NODE_COMPILE_CACHE'] !== undefined) return
+  if (env['NODE_COMPILE_CACHE'] !== undefined) return
   const directory = cacheDirectory(env)
-  if (directory !== undefined) Reflect.apply(enable, undefined, [directory])
+  if (directory !== undefined) enableCompileCache(directory)
 }
 
 /** File name of a bundled script's code cache. Its temporary file has a dot and the process ID appended. */

@@ -34,8 +34,6 @@ import { matches } from '#support/match.js'
 import { readState } from './state.js'
 import { FATES, PART_BYTES, UnrulyStore } from './unruly-store.js'
 
-process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED = 'true'
-
 const [TIMELINE, OLD_TIMELINE] = ['0000000a', '00000009']
 const LOG = logName(1, 0, TIMELINE, '0000000b')
 const LOG_BYTES = 1500

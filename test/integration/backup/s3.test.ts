@@ -61,7 +61,6 @@ const setEnvironment = (environment: Readonly<Record<string, string>>): void => 
   process.env = {
     ...Object.fromEntries(others),
     ...environment,
-    AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED: 'true',
   }
 }
 

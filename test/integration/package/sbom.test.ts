@@ -76,9 +76,7 @@ t.test('a build in another directory gives the same SBOM and licence texts', asy
     cpSync(join(repositoryRoot, name), join(cwd, name), { recursive: true })
   }
   symlinkSync(join(repositoryRoot, 'node_modules'), join(cwd, 'node_modules'))
-  // Like Node.js before 20.19 and 22.12.
-  const old = ['--no-experimental-require-module'].filter((flag) => process.allowedNodeEnvironmentFlags.has(flag))
-  execFileSync(process.execPath, [...old, 'scripts/bundle.mjs'], { cwd })
+  execFileSync(process.execPath, ['scripts/bundle.mjs'], { cwd })
   for (const path of GENERATED.flatMap((name) => [`bundle/${name}`, `bundle/client/${name}`])) {
     t.equal(readFileSync(join(cwd, path), 'utf8'), read(path), path)
   }

@@ -5,7 +5,6 @@ import { cpSync, mkdirSync, readFileSync, readdirSync, rmSync, symlinkSync, writ
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { promisify } from 'node:util'
-import zlib from 'node:zlib'
 import t, { type Test } from 'tap'
 import { cleanEnvironment } from '../../support/child.js'
 import { repositoryRoot } from '../../support/repository.js'
@@ -152,11 +151,8 @@ t.test('common commands load one script, and cache its code after a run that suc
   t.same(cached().sort(), ['etcdctl', 'health', 'snapshot', 'status'])
   await run('snapshot', 'restore', 'saved.db')
 
-  // Older versions of Node.js need the addon for the checksum of a cache.
-  if ('crc32' in zlib) {
-    rmSync(join(root, 'node_modules'))
-    for (const name of ['health', 'status']) await t.resolves(run(name), `${name} needs no native code`)
-  }
+  rmSync(join(root, 'node_modules'))
+  for (const name of ['health', 'status']) await t.resolves(run(name), `${name} needs no native code`)
 
   const mirror = workbench.spawn(process.execPath, [program, 'make-mirror', '--prefix=none/', endpoint], {
     env,
