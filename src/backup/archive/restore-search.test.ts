@@ -28,14 +28,8 @@ import { openPointInTime } from './restore.js'
 import { SealedStore } from './sealed-store.js'
 import type { ArchiveStore } from './store.js'
 
-const collect = async <T>(items: AsyncIterable<T> | Iterable<T>): Promise<T[]> => {
-  const all: T[] = []
-  for await (const item of items) all.push(item)
-  return all
-}
-
 const rowsOf = async ({ buckets }: MergedState, bucket: string): Promise<LeafRow[]> =>
-  (await collect(buckets.find(({ name }) => name === bucket)!.rows())).flat()
+  (await Array.fromAsync(buckets.find(({ name }) => name === bucket)!.rows())).flat()
 
 const rejected = (findings: readonly VerifyFinding[]): string[] =>
   findings.filter(({ problem }) => problem !== undefined).map(({ part }) => part)
@@ -85,7 +79,7 @@ class Run {
         return { ...reader, close: async () => void this.#readers-- }
       },
       save: async (chunks, nameOf) => {
-        const bytes = concatBytes(await collect(chunks))
+        const bytes = concatBytes(await Array.fromAsync(chunks))
         const name = await nameOf(memorySource('', bytes))
         await files.remove(name)
         files.append(name, bytes)
@@ -148,7 +142,7 @@ class Run {
   /** A corrupt record costs only the restores that read across it, and none if another archiver has a copy. */
   async #corruptRecord(timeline: DrawnTimeline, log: DrawnLog): Promise<void> {
     const random = this.#random
-    const stored: LogItem[] = (await collect(readRecords(await this.#files.open(log.name)))).flat()
+    const stored: LogItem[] = (await Array.fromAsync(readRecords(await this.#files.open(log.name)))).flat()
     const pos = random.below(stored.length)
     // Byte 16 is the first of the payload.
     await this.#flip(log.name, stored[pos]!.position + random.pick([random.below(16), 16]))
@@ -370,12 +364,12 @@ class Run {
   }
 
   async #verify(): Promise<string[]> {
-    return rejected(await collect(verifyArchive(await Archive.open(this.#store))))
+    return rejected(await Array.fromAsync(verifyArchive(await Archive.open(this.#store))))
   }
 
   async #replay(...unreadable: string[]): Promise<VerifyFinding[]> {
     const archive = await Archive.open(this.#store)
-    return collect(replayArchive({ archive, unreadable: new Set(unreadable), sourceFor: () => this.#store }))
+    return Array.fromAsync(replayArchive({ archive, unreadable: new Set(unreadable), sourceFor: () => this.#store }))
   }
 
   async #save(name: string, content: Promise<Uint8Array>): Promise<void> {

@@ -7,12 +7,6 @@ import { SNAPSHOT_BLOB_BYTES, splitIntoBlobs, planSnapshotFile } from './snapsho
 import { bucketsOf, type Content, readContent, rowLines } from '#support/storage/bbolt.js'
 import { openSnapshot } from './trailer.js'
 
-const collect = async (chunks: AsyncIterable<Uint8Array>): Promise<Uint8Array[]> => {
-  const all: Uint8Array[] = []
-  for await (const chunk of chunks) all.push(chunk)
-  return all
-}
-
 t.test('blobs have equal sizes, independent of the chunks', async (t) => {
   const { below } = seededRandom()
   for (let round = 0; round < 300; round++) {
@@ -21,7 +15,7 @@ t.test('blobs have equal sizes, independent of the chunks', async (t) => {
     async function* source(): AsyncGenerator<Uint8Array> {
       yield* chunks
     }
-    const blobs = await collect(splitIntoBlobs(source(), size))
+    const blobs = await Array.fromAsync(splitIntoBlobs(source(), size))
     const whole = Buffer.concat(chunks)
     t.same(Buffer.concat(blobs), whole)
     const lengths = Array.from({ length: Math.ceil(whole.length / size) }, (_, i) =>
@@ -54,7 +48,7 @@ t.test('a snapshot is the database in blobs, then its hash; measured and read ro
   }
   const file = await planSnapshotFile([measured, meta!])
   t.equal(told, 1)
-  const blobs = await collect(file.chunks())
+  const blobs = await Array.fromAsync(file.chunks())
   const trailer = blobs.pop()!
   const database = Buffer.concat(blobs)
   t.equal(database.length, file.sizeBytes)
