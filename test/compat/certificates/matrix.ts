@@ -174,8 +174,12 @@ export function compareVerdicts(t: Test, dials: 'all cases' | 'main cases'): voi
         const cases = where.includes('dials') ? servers : clients
         const isListed = (name: string, isAdmitted: boolean): boolean =>
           isAdmitted ? trust === 'roots' && name in ADMITTED_BY_OPENSSL : trust === 'issuers' && name in REFUSED
+        // Differs: etcd dials a revoked peer.
+        const isRevokedPeer = (name: string): boolean => where === 'a member dials' && name.startsWith('revoked')
         const differing = cases.flatMap(({ name }, i) =>
-          ours[i] === theirs[i] || isListed(name, ours[i]!) ? [] : [`${name}: ${ours[i] ? 'admitted' : 'refused'}`],
+          ours[i] === (theirs[i] && !isRevokedPeer(name)) || isListed(name, ours[i]!)
+            ? []
+            : [`${name}: ${ours[i] ? 'admitted' : 'refused'}`],
         )
         t.same(differing, [], `${where}: etcd admits ${theirs.filter(Boolean).length} of ${cases.length}`)
         const admitted = cases.filter((_, i) => theirs[i]).map(({ name }) => name)
