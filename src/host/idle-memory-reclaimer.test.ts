@@ -69,16 +69,14 @@ t.test('V8 begins the collection, in steps, and returns its pages', async (t) =>
   const script = `
     import { getHeapStatistics } from 'node:v8'
     import { V8Heap } from ${JSON.stringify(new URL('./v8-heap.js', import.meta.url).href)}
-    // V8 would mark a small heap in its first step.
-    globalThis.kept = [1, 2].map(() => Array.from({ length: 1e6 }, (_, i) => ({ i })))
+    const isLarge = () => getHeapStatistics().total_heap_size > 20e6
+    globalThis.kept = Array.from({ length: 1e6 }, (_, i) => ({ i }))
     gc()
-    const bothBytes = getHeapStatistics().total_heap_size
-    const isLarge = () => getHeapStatistics().total_heap_size > 0.7 * bothBytes
-    kept.pop()
+    globalThis.kept = undefined
     new V8Heap().startCollection(true)
     console.log(isLarge())
     setInterval(() => isLarge() || process.exit(0), 10)`
-  const flags = ['--no-memory-reducer', '--single-threaded-gc', '--expose-gc', '--input-type=module', '-e', script]
+  const flags = ['--no-memory-reducer', '--expose-gc', '--input-type=module', '-e', script]
   const result = spawnSync(process.execPath, flags, { encoding: 'utf8', timeout: 120_000 })
   t.same([result.stdout, result.stderr, result.status], ['true\n', '', 0])
 })

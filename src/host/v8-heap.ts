@@ -81,7 +81,7 @@ export class V8Heap implements Heap {
     // Free dead buffers within the collection. By default another thread does that later, so `bufferBytes` would still
     // count them.
     setFlagsFromString('--no-concurrent-array-buffer-sweeping')
-    this.#run(type)
+    this.#gc({ type })
     setFlagsFromString('--concurrent-array-buffer-sweeping')
   }
 
@@ -90,9 +90,11 @@ export class V8Heap implements Heap {
    * minor collection with flags that force those decisions.
    */
   startCollection(shrinks: boolean): void {
+    // Making the function under these flags would begin the marking, and the call would then finish it in one pause.
+    const gc = this.#gc
     const flags = ['stress-incremental-marking', ...(shrinks ? ['optimize-for-size'] : [])]
     for (const flag of flags) setFlagsFromString(`--${flag}`)
-    this.#run('minor')
+    gc({ type: 'minor' })
     for (const flag of flags) setFlagsFromString(`--no-${flag}`)
   }
 
@@ -100,11 +102,11 @@ export class V8Heap implements Heap {
     trimHeap()
   }
 
-  #run(type: 'minor' | 'major'): void {
+  get #gc(): Collect {
     if (this.#collect === undefined) {
       setFlagsFromString('--expose-gc')
       this.#collect = runInNewContext('gc') as Collect
     }
-    this.#collect({ type })
+    return this.#collect
   }
 }
