@@ -144,7 +144,8 @@ t.test('an idle connection stays', async (t) => {
 
 t.test('a connection is closed if a pipelined request hides whether its client is still there', async (t) => {
   const quiet = 'GET /wait HTTP/1.1\nHost: h\n\n'
-  const large = `POST /wait HTTP/1.1\nHost: h\nContent-Length: 70000\n\n${'x'.repeat(70_000)}`
+  // Node.js reads on after a whole body, so this one has more to come.
+  const large = `POST /wait HTTP/1.1\nHost: h\nContent-Length: 300000\n\n${'x'.repeat(70_000)}`
   const websocket = 'GET /wait HTTP/1.1\nHost: h\nConnection: upgrade\nUpgrade: websocket\n\n'
   for (const [name, sent, isClosed] of [
     ['a large body', quiet + large, true],
