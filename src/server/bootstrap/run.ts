@@ -198,7 +198,7 @@ async function open(
     for (const name of orders) await dataDir.change({ kind: 'record order', name }, survey)
   }
   if (orders.length === 0 && (config.forceNewCluster || config.flags['quorate-force-once'] !== ''))
-    env.logger.info('the order to force a new cluster was carried out or ignored before', {
+    env.logger.warn('the order to force a new cluster was carried out or ignored before', {
       'to-force-again': FORCE_AGAIN,
     })
   const data = await openData(
