@@ -99,6 +99,23 @@ const crashesAtEveryWrite =
     assert(finishedLater > 0, 'no start without the flag has finished a jump')
   }
 
+/** Forces the only member with data, while a supervisor has started another one again with its first flags. */
+const besideEmptyMember =
+  (count: number, ...flags: string[]): Script =>
+  async (stage) => {
+    const [survivor, ...lost] = (await stage.bootstrapOnce(count, 'new', ...flags)) as [Machine, Machine]
+    await stage.put(survivor, 'k')
+    for (const machine of lost) machine.wipe()
+    await survivor.stop()
+    lost[0].start()
+    await stage.world.timeline.sleep(5000)
+    assert.equal(sizeAt(lost[0]), count)
+    survivor.startOnce([...survivor.flags, FORCE])
+    await stage.until('the start', () => survivor.log.includes('bootstrap successfully'))
+    assert.doesNotMatch(survivor.log, IGNORED)
+    assert.deepEqual([await stage.count(survivor, 'k'), sizeAt(survivor)], [1, 1])
+  }
+
 // A member leaves more space free beside etcd's file than a simulated disk has. Larger ones are slow to copy.
 patch(DiskSpace.prototype, 'keptFreeBytes', () => () => 0)
 
@@ -198,6 +215,9 @@ await playAll({
     await stage.serve(first, [...first.flags, FORCE])
     assert.equal(sizeAt(first), 1)
   },
+
+  'a member that runs on an empty disk makes no quorum with the survivor': besideEmptyMember(3),
+  'nor does an empty partner with a witness': besideEmptyMember(2, WITNESS),
 
   async 'a copy on another machine is forced into a cluster of its own'(stage) {
     const all = (await stage.bootstrapOnce(3)) as Three

@@ -28,7 +28,8 @@ export async function runningQuorum(
         .filter((url) => !lists.has(url))
         .map(async (url) => {
           const cluster = await fetchClusterWithId(hexId(own.clusterId), [url], MEMBER_LIST_TIMEOUT_MS, httpGet)
-          lists.set(url, cluster?.members)
+          // A member that has lost its disk lists only its flags. It would exit on meeting this one, instead of voting.
+          lists.set(url, cluster?.members.some(({ clientUrls }) => clientUrls.length > 0) ? cluster.members : undefined)
         }),
     )
   await ask(own.urls)
