@@ -50,6 +50,9 @@ export const packages = (root, outside, isLate = false) => ({
       path: createRequire(importer).resolve(path).replace('dist-cjs', 'dist-es'),
       sideEffects: false,
     }))
+    // The proxy agents import it only for their option `negotiate`, which src/ never sets. It is not installed.
+    onResolve({ filter: /^kerberos$/ }, ({ path }) => ({ path, namespace: 'absent' }))
+    onLoad({ filter: /.*/, namespace: 'absent' }, ({ path }) => ({ contents: `throw new Error('${path} is not bundled')` }))
     const loadsLate = (path) => LATE_BUILTINS.has(path) || (isLate && SERVERS_MODULES.has(path))
     onResolve({ filter: /^node:/ }, ({ path, kind, importer }) =>
       kind === 'import-statement' && importer.startsWith(join(root, 'src')) && !loadsLate(path) ? { path, namespace: 'built-in' } : undefined,

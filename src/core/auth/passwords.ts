@@ -134,8 +134,8 @@ export class BcryptHasher implements PasswordHasher {
 
 const nobodys = (cost: number): string => `$2a$${String(cost).padStart(2, '0')}$${NOBODY}`
 
-/** Converts a hash to the form that etcd stores: Go's bcrypt writes the prefix 2a, and ours the equivalent 2y. */
-export const toEtcdBcryptHash = (text: string): Uint8Array => Buffer.from(text.replace(/^\$2y\$/, '$2a$'), 'latin1')
+/** Converts a hash to the form that etcd stores: Go's bcrypt writes the prefix 2a, and ours the equivalent 2b. */
+export const toEtcdBcryptHash = (text: string): Uint8Array => Buffer.from(text.replace(/^\$2b\$/, '$2a$'), 'latin1')
 
 const HASH = /^\$2[abxy]\$(0[4-9]|[12]\d|3[01])\$[./A-Za-z0-9]{53}$/
 

@@ -149,7 +149,8 @@ export async function testPrograms(t: Test, directory: string): Promise<void> {
     for (const setup of setups) await compile('typescript-native', setup)
     // TypeScript 7 no longer has this resolution mode, which ignores a package's `exports`.
     write('types/commonjs.ts', COMMONJS_TYPES)
-    await compile('typescript', { module: 'commonjs', moduleResolution: 'node10', files: ['commonjs.ts'] })
+    const node10 = { module: 'commonjs', moduleResolution: 'node10', ignoreDeprecations: '6.0', files: ['commonjs.ts'] }
+    await compile('typescript', node10)
   })
 
   await t.test('works with `require` in CommonJS', { skip: false }, async (t) => {
