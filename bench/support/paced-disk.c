@@ -1,5 +1,6 @@
 // A disk in memory with a chosen pace, as a FUSE file for a loop device:  paced-disk FILE STATE
 // It serves one request at a time, in order. Like a cloud volume, it saves up to 50 ms of unused time.
+#define _DEFAULT_SOURCE
 #define FUSE_USE_VERSION 31
 #include <fuse.h>
 #include <math.h>

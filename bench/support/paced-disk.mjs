@@ -27,7 +27,16 @@ export class PacedDisk {
     const directory = workbench.directory()
     const [program, file, state] = ['program', 'disk', 'state'].map((name) => join(directory, name))
     const source = fileURLToPath(new URL('paced-disk.c', import.meta.url))
-    run('cc', '-O2', source, ...run('pkg-config', '--cflags', '--libs', 'fuse3').split(/\s+/), '-lm', '-o', program)
+    run(
+      'cc',
+      '-std=c23',
+      '-O2',
+      source,
+      ...run('pkg-config', '--cflags', '--libs', 'fuse3').split(/\s+/),
+      '-lm',
+      '-o',
+      program,
+    )
     this.#path = path
     writeFileSync((this.#file = file), '')
     writeFileSync((this.#state = state), new Float64Array(6))

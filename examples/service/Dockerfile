@@ -1,5 +1,5 @@
 # Needs the package quorate in this directory; see README.md.
-FROM node:24-bookworm-slim
+FROM node:26-bookworm-slim
 WORKDIR /app
 COPY package.json quorate-*.tgz ./
 RUN npm install --ignore-scripts --no-audit --no-fund ./quorate-*.tgz

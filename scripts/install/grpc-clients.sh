@@ -8,7 +8,7 @@ root=$(cd "$(dirname "$0")/../.." && pwd)
 
 # Each of these three installs the release $1 into the current directory.
 grpcio() {
-  python3 -m venv --without-pip .
+  "${python:-python3}" -m venv --without-pip .
   python3 -m pip --python bin/python --quiet --disable-pip-version-check \
     install --only-binary :all: --no-compile "grpcio==$1"
 }
@@ -40,7 +40,8 @@ pin() {
 [ $# -gt 0 ] || set -- grpcio grpc-js clientv3
 for name in "$@"; do
   case $name in
-    grpcio) pin grpcio 1.70 1.70.0; pin grpcio newest 1.86.1 ;;
+    # grpcio 1.70 has no build for the newest Python, so it runs on Debian's.
+    grpcio) pin grpcio newest 1.86.1; python=/usr/bin/python3 pin grpcio 1.70 1.70.0 ;;
     grpc-js) pin grpc-js 1.8 1.8.22; pin grpc-js 1.13 1.13.7 ;;
     clientv3) pin clientv3 3.7 3.7.5; pin clientv3 3.5 3.5.37 ;;
     *) echo "usage: scripts/install/grpc-clients.sh [grpcio|grpc-js|clientv3]..." >&2; exit 2 ;;

@@ -10,7 +10,7 @@ cat >"$work/pom.xml" <<'END'
   <modelVersion>4.0.0</modelVersion>
   <groupId>tests</groupId><artifactId>jetcd</artifactId><version>1</version>
   <dependencies>
-    <dependency><groupId>io.etcd</groupId><artifactId>jetcd-core</artifactId><version>0.8.6</version></dependency>
+    <dependency><groupId>io.etcd</groupId><artifactId>jetcd-core</artifactId><version>0.8.7</version></dependency>
   </dependencies>
 </project>
 END

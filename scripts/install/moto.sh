@@ -3,7 +3,7 @@
 # Needs Python with venv and its package index. On failure it prints the reason and exits with 1.
 set -euo pipefail
 dir=$(cd "$(dirname "$0")/../.." && pwd)/.reference/moto_server
-version=5.2.1
+version=5.2.7
 if [ -x "$dir/moto_server" ]; then echo "moto $version"; exit 0; fi
 command -v python3 >/dev/null || { echo "moto: Python is missing" >&2; exit 1; }
 mkdir -p "$dir"

@@ -2,7 +2,7 @@
 # Installs the process manager PM2 from npm into .reference/pm2/. A test runs the workers of a service under it.
 # On failure it prints the reason and exits with 1; that test is then skipped.
 set -euo pipefail
-version=7.0.4
+version=7.1.5
 dir=$(cd "$(dirname "$0")/../.." && pwd)/.reference/pm2
 if [ ! -x "$dir/pm2" ]; then
   mkdir -p "$dir"

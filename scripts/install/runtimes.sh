@@ -7,9 +7,9 @@ set -euo pipefail
 name=${1:?usage: scripts/install/runtimes.sh bun|deno|pnpm|yarn}
 package=$name file=$name
 case $name in
-  bun) version=1.4.4 ;;
-  deno) version=2.9.6 ;;
-  pnpm) version=12.26.0 ;;
+  bun) version=1.5.0 ;;
+  deno) version=2.9.10 ;;
+  pnpm) version=12.31.0 ;;
   yarn) version=4.19.0 package=@yarnpkg/cli-dist file=yarn.js ;;
   *) echo "runtimes: $name is not one of bun, deno, pnpm and yarn" >&2; exit 1 ;;
 esac

@@ -7,7 +7,7 @@ dir=$root/.reference/test-runners
 if [ ! -e "$dir/node_modules/quorate" ] || [ ! -e "$dir/node_modules/webpack" ]; then
   mkdir -p "$dir"
   echo '{ "private": true }' >"$dir/package.json"
-  npm install --prefix "$dir" --ignore-scripts --no-save --no-audit --no-fund --silent vitest@4 jest@30 webpack@5 ||
+  npm install --prefix "$dir" --ignore-scripts --no-save --no-audit --no-fund --silent vitest@5 jest@30 webpack@5 ||
     { echo "test-runners: npm install failed" >&2; exit 1; }
   ln -sfn "$root" "$dir/node_modules/quorate"
 fi
