@@ -34,6 +34,7 @@ crossSign('other', 'middle', 'twin')
 crossSign('other', 'third', 'third-by-other')
 crossSign('third', 'other', 'other-by-third')
 lab.certificate('middle', 'leaf')
+for (const usage of ['serverAuth', 'clientAuth']) lab.certificate('middle', usage, { usage })
 const pemsOf = (names: readonly string[]): string[] => names.map((name) => lab.text(`${name}.crt`))
 
 t.test('a wildcard stands for one whole label', async (t) => {
@@ -53,8 +54,9 @@ async function verdicts(
   others: readonly string[],
   trusted: readonly string[],
   revokedName?: string,
+  leaf = 'leaf',
 ): Promise<string[]> {
-  const pair = { cert: pemsOf(['leaf', ...others]).join(''), key: lab.text('leaf.key') }
+  const pair = { cert: pemsOf([leaf, ...others]).join(''), key: lab.text(`${leaf}.key`) }
   const { ca, cas } = clientCasOf(pemsOf(trusted))
   const revoked =
     revokedName === undefined
@@ -91,6 +93,18 @@ t.test("only a handshake that needs Go's rules is limited to 32 certificates", a
   t.same(await verdicts(padding(31), ['middle']), everywhere('admitted'))
   matches(t, await verdicts(padding(32), ['middle']), [/more than 32/, /more than 32/, 'admitted', 'admitted'])
   t.same(await verdicts(['middle', ...padding(32)], ['ca'], 'other'), everywhere('admitted'))
+})
+
+t.test("Go's rules admit a certificate only on the side that it is for", async (t) => {
+  const handshakes = async (leaf: string) => (await verdicts([], ['middle'], undefined, leaf)).slice(0, 2)
+  matches(t, await handshakes('serverAuth'), [/key usage/, 'admitted'])
+  matches(t, await handshakes('clientAuth'), ['admitted', /key usage/])
+})
+
+t.test('a wrong host name is reported before a missing CA', async (t) => {
+  lab.certificate('middle', 'elsewhere', { names: 'IP:192.0.2.1' })
+  const [, dialer] = await verdicts([], ['other'], undefined, 'elsewhere')
+  t.match(dialer, /valid for 192\.0\.2\.1, not 127\.0\.0\.1/)
 })
 
 t.test('trusted CAs may form a cycle', async (t) => {
