@@ -114,8 +114,7 @@ class TunnelAgent extends HttpsProxyAgent<string> {
         throw problem(error.message, error)
       })
     if (refusal !== undefined) throw problem(refusal)
-    // Wait for the TLS handshake. If Node.js 24 gets the socket earlier, it mistakes the response for unsolicited data,
-    // and closes the connection.
+    // The request is sent as soon as it has the socket, so the server must be verified before that.
     if (socket instanceof TLSSocket) {
       await once(socket, 'secureConnect').catch((error: Error) => {
         throw problem(error.message, error)

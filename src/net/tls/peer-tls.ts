@@ -62,7 +62,7 @@ export const startPeerTls = (socket: Socket, settings: PeerDialTls, host: string
 
 /**
  * Returns the TLS options for one HTTPS request through `secureAgent`. They must not include `checkServerIdentity`,
- * with which Node.js 24 opens a new connection for each request.
+ * with which Node.js opens a new connection for each request.
  */
 export const peerRequestOptions = (tls: PeerDialTls): RequestOptions => ({
   ...contextOf(tls),
