@@ -24,6 +24,8 @@ export function setUpProcess(name = invokedName()): void {
   if (!setThreadName(name) && process.platform === 'linux') process.title = name
   if (wasStartedWithoutHangUp()) process.on('SIGHUP', () => undefined)
   closeUnaskedDebugger()
+  // Node.js opens it again when its event loop first polls, which may not have happened yet.
+  setImmediate(closeUnaskedDebugger)
   if (process.env['TEST_POISON_MEMORY'] === '1') startPoisoning()
 }
 
