@@ -75,7 +75,7 @@ const TO_TRACED = `function traced() { return require('path').join(__dirname, '$
 const traced = (root) => {
   const { optionalDependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
   const bindings = Object.keys(optionalDependencies).flatMap((name) => {
-    const arch = name.split('-').at(-1)
+    const arch = name.split('-').at(-1).replace(/^arm$/, 'armhf')
     return [name, `${name}/linux_${arch}/koffi.node`, `${name}/musl_${arch}/koffi.node`]
   })
   return [
