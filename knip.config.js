@@ -32,9 +32,8 @@ export default {
   // The generator exports every message and codec.
   ignoreIssues: { 'src/proto/generated/*.ts': ['exports', 'types'] },
   ignoreDependencies: [
-    // Used by path: the CycloneDX schemas and the compiler.
+    // Used by path: the CycloneDX schemas.
     '@cyclonedx/cyclonedx-library',
-    'typescript-native',
     // A test calls the copy that classic-level uses.
     'node-gyp-build',
   ],
@@ -42,16 +41,13 @@ export default {
   ignoreBinaries: [
     'pkg-config',
     'setpriv',
-    'flock',
     'cc',
-    'go',
     'ip',
     'nft',
     'gpg',
     'gpgconf',
     'gpgv',
     'nsenter',
-    'openssl',
     'prlimit',
     'readelf',
     'script',

@@ -81,7 +81,7 @@ export class V8Heap implements Heap {
     // Free dead buffers within the collection. By default another thread does that later, so `bufferBytes` would still
     // count them.
     setFlagsFromString('--no-concurrent-array-buffer-sweeping')
-    this.#gc({ type })
+    this.#collector()({ type })
     setFlagsFromString('--concurrent-array-buffer-sweeping')
   }
 
@@ -91,7 +91,7 @@ export class V8Heap implements Heap {
    */
   startCollection(shrinks: boolean): void {
     // Making the function under these flags would begin the marking, and the call would then finish it in one pause.
-    const gc = this.#gc
+    const gc = this.#collector()
     const flags = ['stress-incremental-marking', ...(shrinks ? ['optimize-for-size'] : [])]
     for (const flag of flags) setFlagsFromString(`--${flag}`)
     gc({ type: 'minor' })
@@ -102,7 +102,7 @@ export class V8Heap implements Heap {
     trimHeap()
   }
 
-  get #gc(): Collect {
+  #collector(): Collect {
     if (this.#collect === undefined) {
       setFlagsFromString('--expose-gc')
       this.#collect = runInNewContext('gc') as Collect

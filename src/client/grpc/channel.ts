@@ -418,7 +418,7 @@ const keptOpen = <Req>(stream: ClientDuplexStream<Req, unknown>, codec: Codec<Re
     write = directStreamWriter(stream)
     onEndWithoutStatus(stream, () => {
       const failure = { code: status.UNAVAILABLE, details: 'the stream ended without a status' }
-      stream.prependOnceListener('error', (error) => Object.assign(error, failure))
+      stream.prependOnceListener('error', (error: Error) => Object.assign(error, failure))
       stream.cancel()
     })
   })

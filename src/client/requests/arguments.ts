@@ -18,8 +18,8 @@ export const queueName = (name: unknown): string => {
   const only: unknown = Array.isArray(name) && name.length === 1 ? name[0] : name
   if (typeof only === 'string' || typeof only === 'bigint' || Number.isFinite(only)) return String(only)
   if (typeof only === 'object' && only !== null && !Array.isArray(only) && 'toString' in only) {
-    const named: { toString(): string } = only
-    const text = String(named)
+    // eslint-disable-next-line @typescript-eslint/no-base-to-string -- the next line refuses the default text
+    const text = String(only)
     if (!text.startsWith('[object ')) return text
   }
   const remedy = Array.isArray(name) ? '; take one lock for each name' : ''

@@ -136,7 +136,7 @@ export class OldDataKeys {
         const piece = Buffer.from(buffer, byteOffset, length)
         keep(
           search,
-          search.unneeded.findIndex((key) => piece.includes(key as Buffer)),
+          search.unneeded.findIndex((key) => piece.includes(key)),
           path,
           'a file needs it',
         )
