@@ -1,17 +1,6 @@
 // Builds a released commit from the repository's history, beside the current build.
 import { spawnSync, type SpawnSyncReturns } from 'node:child_process'
-import { createHash } from 'node:crypto'
-import {
-  cpSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs'
+import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { missing, repositoryRoot } from '../../support/repository.js'
 
@@ -23,12 +12,6 @@ const PRODUCT_ONLY = {
   extends: './tsconfig.json',
   compilerOptions: { noCheck: true, composite: false, incremental: false, tsBuildInfoFile: null, declaration: false },
   exclude: ['src/**/*.test.ts'],
-}
-
-interface LockedPackage {
-  readonly version?: string
-  readonly dev?: boolean
-  readonly optional?: boolean
 }
 
 /** Reason why the commit cannot be built here; false when it can. */
@@ -44,31 +27,27 @@ export const cannotBuild = (commit: string): string | false => {
  * @throws with the output of the failed step.
  */
 export const buildRelease = (commit: string, directory: string): string => {
-  // The build uses the packages that are installed here.
-  const lock = createHash('sha256').update(readFileSync(join(repositoryRoot, 'package-lock.json')))
-  const built = join(BUILT, `${commit}-${lock.digest('hex').slice(0, 8)}`)
+  const built = join(BUILT, commit)
   if (!existsSync(built)) {
-    unpack(commit, directory)
-    compile(directory)
+    buildToPack(commit, directory)
     keep(directory, built)
   }
   return join(built, existsSync(join(built, 'bundle')) ? 'bin/quorate.js' : 'dist/main.js')
 }
 
 /**
- * Builds the release's program in the empty `directory`, with packages of its own. Through a link to this repository's,
- * `npm pack` takes a bundled dependency without those that it needs.
+ * Builds the release's program in the empty `directory`, with the packages that it had locked. Its scripts need not
+ * work with today's.
  * @throws with the output of the failed step
  */
 export const buildToPack = (commit: string, directory: string): void => {
+  const npm = (...args: string[]): void =>
+    run('npm', [...args, '--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund'], directory)
   unpack(commit, directory)
+  npm('ci')
   compile(directory)
-  rmSync(join(directory, 'node_modules'), { recursive: true })
-  installPackages(directory)
+  npm('prune', '--omit=dev')
 }
-
-const installPackages = (directory: string): void =>
-  run('npm', ['ci', '--omit=dev', '--ignore-scripts', '--no-audit', '--no-fund'], directory)
 
 /** Makes the bundle if the release has one: it starts in half the time. */
 const compile = (directory: string): void => {
@@ -97,21 +76,6 @@ const unpack = (commit: string, directory: string): void => {
   const archive = join(directory, 'sources.tar')
   run('git', ['archive', '--format=tar', '-o', archive, commit], repositoryRoot)
   run('tar', ['-x', '-f', archive], directory)
-  if (hasPackagesOf(join(directory, 'package-lock.json')))
-    symlinkSync(join(repositoryRoot, 'node_modules'), join(directory, 'node_modules'))
-  else installPackages(directory)
-}
-
-/** Returns whether the run-time packages of the release are installed here in the same versions. */
-const hasPackagesOf = (lockPath: string): boolean => {
-  const { packages } = JSON.parse(readFileSync(lockPath, 'utf8')) as { packages: Record<string, LockedPackage> }
-  return Object.entries(packages).every(([path, { version, dev = false, optional = false }]) => {
-    if (path === '' || dev) return true
-    const manifest = join(repositoryRoot, path, 'package.json')
-    // Missing optional packages are for other systems.
-    if (!existsSync(manifest)) return optional
-    return (JSON.parse(readFileSync(manifest, 'utf8')) as { version: string }).version === version
-  })
 }
 
 const run = (command: string, args: readonly string[], cwd: string): void => {
