@@ -46,7 +46,9 @@ for (const mode of MODES) {
             rootCertificate: pems.ca,
             ...(pems.cert !== undefined && pems.key !== undefined && { certChain: pems.cert, privateKey: pems.key }),
           }
-    const client = site.workbench.own(new Etcd3({ hosts: url, ...(credentials !== undefined && { credentials }) }))
+    // grpc-js would give an IP address as the name of the TLS server, which Node.js refuses.
+    const hosts = url.replace('127.0.0.1', 'localhost')
+    const client = site.workbench.own(new Etcd3({ hosts, ...(credentials !== undefined && { credentials }) }))
     await client.put('a').value('1')
     t.equal(await client.get('a').string(), '1')
     const seen: string[] = []
@@ -126,7 +128,7 @@ t.test(
     for (const name of ['web', 'nobody']) {
       const program = example('docs/operating/security.md', 'import { readFileSync')
         .replace("'etcd3'", JSON.stringify(pathToFileURL(createRequire(import.meta.url).resolve('etcd3')).href))
-        .replace('https://10.0.0.1:2379', url)
+        .replace('https://db.example:2379', url.replace('127.0.0.1', 'localhost'))
         .replaceAll('pki/web', `pki/${name}`)
         .replaceAll('pki/', `${pki.path}/`)
       const use = `await client.put('a').value('${name}'); console.log(await client.get('a').string()); client.close()`

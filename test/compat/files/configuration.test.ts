@@ -52,8 +52,11 @@ const WHOLE_FILES = [`{"${KEY}": "a}\n`, `${KEY}: |\n  a`, `${KEY}: [a\nname: b\
 t.test('a file gives the values that it gives in etcd', { skip: missingReference('3.7') }, async (t) => {
   const directory = new Workbench(t).directory()
   const path = join(directory, 'etcd.yml')
-  /** The words of syntax errors differ. */
-  const verdict = (error: unknown): string => String(error).replace(/^(error converting YAML to JSON).*/s, '$1')
+  /** The words of syntax errors differ. Whether etcd names the Go types around a field depends on its compiler. */
+  const verdict = (error: unknown): string =>
+    String(error)
+      .replace(/^(error converting YAML to JSON).*/s, '$1')
+      .replace('field configYAML.Config.', 'field .')
   const compare = (file: Buffer, name: string): void => {
     writeFileSync(path, file)
     const { stderr } = spawnSync(mustFindTool('etcd'), ['--config-file', path], { cwd: directory, timeout: 60_000 })

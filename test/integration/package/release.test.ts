@@ -35,9 +35,11 @@ t.test("a clone has LF, whatever git's settings are", { skip }, async (t) => {
 t.test('the workflow tests the oldest supported Node.js', async (t) => {
   const oldest = engines.node.replace('>=', '')
   t.match(read('README.md'), containing(`Node.js ${oldest} or later`))
-  matches(t, parse(read('.github/workflows/test.yml')), {
-    jobs: { quick: { strategy: { matrix: { node: { 0: oldest } } } } },
-  })
+  const { steps } = parse(read('.github/workflows/test.yml')).jobs.quick
+  t.same(
+    steps.flatMap((step: { with?: Record<string, unknown> }) => step.with?.['node-version'] ?? []),
+    [oldest],
+  )
 })
 
 interface Job {

@@ -31,7 +31,8 @@ const BUGS = `
   plant(RegExp.prototype, 'test', (_, text) => text === 'buggy-version')
   // Parsing JSON, and encoding it.
   plant(globalThis, 'BigInt', (_, text) => text === '6660000000000000000')
-  plant(JSON, 'stringify', (_, text) => text === 'buggy-role')
+  // The member also logs the role, and an exception there would rightly stop it.
+  plant(JSON, 'stringify', (_, text) => text === 'buggy-role' && !new Error().stack.includes('asString'))
   // Routing a gRPC call, and the member's table of leases.
   plant(Map.prototype, 'get', (_, key) => key === '/buggy/Route' || key === 666n)`
 const CONTAINED = 'internal error; the log of the server has the cause'
