@@ -31,8 +31,13 @@ done
 c_library=$(dirname "$(ldd "$node" | awk '/libc\.so/ { print $3 }')")
 { ldd "$@"; ls "$c_library"/libdl.so.* "$c_library"/libpthread.so.* "$c_library"/librt.so.*; } |
   grep -o '/[^ ]*\.so[^ ]*' | sed 's/:$//' | sort -u | while read -r library; do
-  mkdir -p "$root$(dirname "$library")"
-  cp -L "$library" "$root$library"
+  # The image has no configuration of the dynamic linker, which would find those of a newer compiler, for example.
+  case $library in
+    /lib* | /usr/lib*) directory=$(dirname "$library") ;;
+    *) directory=$c_library ;;
+  esac
+  mkdir -p "$root$directory"
+  cp -L "$library" "$root$directory"
 done
 
 for file in login.defs nsswitch.conf ssl/certs/ca-certificates.crt; do

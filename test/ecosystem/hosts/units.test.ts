@@ -54,6 +54,9 @@ const INSTALLATIONS: Record<string, Installation> = {
       execFileSync('tar', ['--create', '--file=local.tar', '--mode=go+rX', 'local'], { cwd })
       await machine.run('tar --extract --directory=/usr', join(cwd, 'local.tar'))
       await machine.copy(process.execPath, '/usr/bin/node', '755')
+      // A package of Node.js brings this library. The machines lack it, to show that the executable needs none.
+      const libatomic = /\/\S*\/libatomic\.so\.1/.exec(execFileSync('ldd', [process.execPath], { encoding: 'utf8' }))
+      if (libatomic !== null) await machine.copy(libatomic[0], '/usr/lib/libatomic.so.1', '644')
     },
   },
 }
