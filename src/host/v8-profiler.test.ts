@@ -4,6 +4,7 @@ import { Profile } from 'pprof-format'
 import t from 'tap'
 import { HandClock } from '#support/env.js'
 import type { ProfileKind } from '../env/index.js'
+import { V8Heap } from './v8-heap.js'
 import { loadProfiler, profilePauseMs } from './v8-profiler.js'
 
 const MIB = 2 ** 20
@@ -28,8 +29,15 @@ t.test('a heap profile has what was allocated meanwhile and still lives', async 
   const allocate = () => Array.from({ length: 2048 }, () => new Array<number>(1024).fill(1))
   const kept = [allocate()]
   const keep = () => kept.push(allocate())
-  const drop = () => allocate().length
-  const { sum } = await record('heap', () => drop() + keep())
+  const dropped: unknown[] = []
+  const drop = () => dropped.push(allocate())
+  const { sum } = await record('heap', () => {
+    drop()
+    keep()
+    // End any collection that V8 has begun, since what is allocated during one survives it.
+    new V8Heap().collect('major')
+    dropped.length = 0
+  })
   // 128 samples are expected, give or take 11.
   const keptMiB = sum(/a\/b\.allocate a\/b\.keep /) / MIB
   t.ok(keptMiB > 6 && keptMiB < 28, `${keptMiB} of ${16 * (kept.length - 1)} MiB`)
