@@ -28,8 +28,9 @@ t.test('the blocks that ext4 keeps are free for their owner alone', async (t) =>
   t.equal(await systemWith({ ...EXT4, type: 0x9123683e }).free(), 0, 'btrfs')
 })
 
-t.test('blocks are counted in frsize, or else in bsize', async (t) => {
+t.test('blocks are counted in frsize, or else in bsize, which virtiofs overstates', async (t) => {
   t.equal(await systemWith({ ...LARGE, frsize: 4096 }).free(), 2 * MIB, 'virtiofs')
   t.equal(await systemWith({ ...LARGE, frsize: MIB }).free(), 512 * MIB, 'NFS')
-  t.equal(await systemWith(LARGE).free(), 512 * MIB)
+  t.equal(await systemWith(LARGE).free(), 2 * MIB, 'virtiofs, where the runtime reports no frsize')
+  t.equal(await systemWith({ ...LARGE, type: 0x6969 }).free(), 512 * MIB, 'NFS there')
 })
