@@ -18,8 +18,8 @@ const RAISE_MAX = 3 / 2
 /** Parts of the allowance. Old objects may take all of it, and so may old buffers. */
 const PARTS = { youngObjects: 1 / 2, youngBuffers: 3 / 8, freePages: 5 / 8 }
 /**
- * The part of young buffers while V8 marks. A minor collection then becomes a full one that marks
- * the rest at once. It also discards the optimised code of up to 200 functions, which have to be compiled again.
+ * The part of young buffers while V8 marks. A minor collection then becomes a full one that marks the rest at once.
+ * It also discards the optimised code of up to 200 functions, which have to be compiled again.
  */
 const MARKING_PART = 3 / 2
 
