@@ -28,7 +28,8 @@ export class ProgramThread {
   #last: Promise<unknown> = Promise.resolve()
 
   constructor(name: string) {
-    const options = { workerData: name, env: cleanEnvironment() }
+    // Node.js would otherwise ask the thread's own streams for output, and crash it if a command has replaced them.
+    const options = { workerData: name, env: cleanEnvironment(), stdout: true, stderr: true }
     this.#worker = new Worker(new URL('own-etcdctl-thread.js', import.meta.url), options)
     // Only a running command keeps the process alive.
     this.#worker.unref()
