@@ -5,7 +5,7 @@ import { NO_INDEX, NO_MEMBER, clusterId, errorCode, errorText } from '../base/in
 import { type LookupHost, type ServerConfig, joinProblem, newClusterProblem } from './config/index.js'
 import { rootPasswordReader } from './auth/password-file.js'
 import { readLimits } from './wiring/limits.js'
-import { openClientTls, openPeerTls } from './ports/tls.js'
+import { type ClientPortTls, type PeerTls, openClientTls, openPeerTls } from './ports/tls.js'
 import { startFailure } from './start-failed.js'
 import type { FirstStart } from '../member/index.js'
 import { NO_ROW_TOTALS, openLevelCopy, salvageLogIdentity } from '../storage/index.js'
@@ -77,7 +77,7 @@ export async function forecastStart(config: ServerConfig, env: ForecastEnvironme
     warnings,
     steps: [...steps, { kind: 'refuse', description, space: undefined, seconds: 0 }],
   })
-  const wrongFile = await fileProblem(config, env)
+  const wrongFile = await fileProblem(config, env, warnings)
   if (wrongFile !== undefined) return refused(wrongFile)
   const isAlone = async (): Promise<boolean> =>
     otherPeerUrls((await salvageLogIdentity(dataDir.fs, config.walDir, config.snapDir)).peerUrls, config).length === 0
@@ -120,15 +120,27 @@ async function steadySurvey(dataDir: DiskDataDir, settings: StartSettings): Prom
   }
 }
 
-/** Returns why a start would refuse a file that the flags name. */
-async function fileProblem(config: ServerConfig, env: ForecastEnvironment): Promise<string | undefined> {
+/** Returns why a start would refuse a file that the flags name. Adds to `warnings` those that it would let pass. */
+async function fileProblem(
+  config: ServerConfig,
+  env: ForecastEnvironment,
+  warnings: string[],
+): Promise<string | undefined> {
+  const checkList = async (port: string, { listen }: PeerTls | ClientPortTls): Promise<unknown> =>
+    listen?.revoked
+      ?.serials()
+      .catch((error: unknown) =>
+        warnings.push(
+          `the ${port} port would refuse every TLS connection for its revocation list: ${errorText(error)}`,
+        ),
+      )
   const { client, peer } = config.tls
   try {
     await rootPasswordReader(config, env.fs)?.()
     await readLimits(config, env)
     // Skip the check with auto-TLS, because it would write certificates.
-    if (!peer.autoTls) await openPeerTls(config, env)
-    if (!client.autoTls) await openClientTls(config, env)
+    if (!peer.autoTls) await checkList('peer', await openPeerTls(config, env))
+    if (!client.autoTls) await checkList('client', await openClientTls(config, env))
     return undefined
   } catch (error) {
     const { message, fields } = startFailure(error)

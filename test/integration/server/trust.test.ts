@@ -95,3 +95,25 @@ t.test('an unreadable revocation list shows in a metric and in the status', { sk
   writeFileSync(list, revocationList(Array.from({ length: 100_000 }, (_, i) => i)))
   t.same(await state(), [200, '0', undefined])
 })
+
+t.test('the plan of a start warns of each revocation list that cannot be read', { skip }, async (t) => {
+  const workbench = new Workbench(t)
+  const lab = workbench.own(new CertificateLab())
+  lab.createCa('ca')
+  lab.certificate('ca', 'own')
+  const flags = [
+    ...[`--data-dir=${workbench.directory()}`, ...serving(lab, 'own'), `--trusted-ca-file=${lab.path('ca.crt')}`],
+    ...['--listen-client-urls=https://127.0.0.1:2379', '--advertise-client-urls=https://127.0.0.1:2379'],
+    ...[`--peer-cert-file=${lab.path('own.crt')}`, `--peer-key-file=${lab.path('own.key')}`],
+    ...[`--peer-trusted-ca-file=${lab.path('ca.crt')}`, '--listen-peer-urls=https://127.0.0.1:2380'],
+    ...[`--client-crl-file=${lab.path('clients')}`, `--peer-crl-file=${lab.path('peers')}`],
+  ]
+  const plan = () => quorateCommand(workbench, ['verify', '--plan', ...flags])
+  writeFileSync(lab.path('peers'), 'no list')
+  matches(t, await plan(), {
+    code: 0,
+    stdout: /^Warning: the peer port .*malformed crl.*\nWarning: the client port .*clients: no such file/m,
+  })
+  for (const name of ['peers', 'clients']) writeFileSync(lab.path(name), revocationList([1]))
+  matches(t, await plan(), { code: 0, stdout: /open: create the log, and serve\n.*\n$/ })
+})
