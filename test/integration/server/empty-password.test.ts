@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { matches, rejects } from '#support/match.js'
+import { containing, matches, rejects } from '#support/match.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import { frequentCommand } from '../../support/quorate-command.js'
 import { missing } from '../../support/repository.js'
@@ -24,7 +24,8 @@ async function start(kind: 'quorate' | 'reference' = 'quorate') {
 
 t.test('an empty password can be stored, but not used, and not kept for root', async (t) => {
   const { run, client } = await start()
-  for (const name of ['root', 'ann']) matches(t, await run('user', 'add', `${name}:`), { code: 0, stderr: '' })
+  for (const name of ['root', 'ann'])
+    matches(t, await run('user', 'add', `${name}:`), { code: 0, stderr: containing(`password of ${name} is empty`) })
   matches(t, await run('auth', 'enable'), { code: 1, stderr: EMPTY })
   await client.call('Auth/UserChangePassword', { name: 'root', password: 'secret' })
   matches(t, await run('auth', 'enable'), { code: 0 })

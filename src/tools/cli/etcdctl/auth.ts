@@ -69,11 +69,18 @@ export const auth = defineCommandGroup('auth', {
   },
 })
 
+/** Returns `password`. An empty one mostly comes from an unset variable, and the server stores it without a word. */
+function warnIfEmpty(name: string, password: string): string {
+  if (password === '')
+    process.stderr.write(`Warning: the password of ${name} is empty. quorate refuses that login; etcd admits anybody\n`)
+  return password
+}
+
 async function askPassword({ flags, stdin }: CommandContext, name: string): Promise<string> {
   if (!flags.isOn(INTERACTIVE_FLAG.name)) {
     // Differs: the whole line is consumed. etcdctl leaves its rest, such as the LF of CR LF, in the input, where the
     // next command reads it as its password.
-    return (await stdin.password('')).trim().split(/\s/)[0]!
+    return warnIfEmpty(name, (await stdin.password('')).trim().split(/\s/)[0]!)
   }
   const password = await stdin.password(`Password of ${name}: `)
   if (password === '') throw badArguments('empty password')
@@ -89,7 +96,8 @@ async function newUserOf(context: CommandContext, text: string): Promise<{ name:
   const colon = text.indexOf(':')
   if (colon === 0) throw badArguments('empty user name is not allowed')
   if (colon < 0) return { name: text, password: await askPassword(context, text) }
-  return { name: text.slice(0, colon), password: text.slice(colon + 1) }
+  const name = text.slice(0, colon)
+  return { name, password: warnIfEmpty(name, text.slice(colon + 1)) }
 }
 
 export const user = defineCommandGroup('user', {
