@@ -4,6 +4,7 @@
 
 import { nearestName } from '../../base/index.js'
 import { FLAG_NAMES, envVariableOf, fileKeyOf } from './flag-table.js'
+import { quote } from './go-text.js'
 import { hasProtection } from './protection.js'
 import type { Settings } from './settings.js'
 
@@ -87,7 +88,7 @@ function bitnamiProblem(env: NodeJS.ProcessEnv): string | undefined {
   if (empty === undefined && allowsNone === '') return undefined
   const cause =
     empty === undefined
-      ? 'ALLOW_NONE_AUTHENTICATION asks for a password'
+      ? `ALLOW_NONE_AUTHENTICATION is ${quote(allowsNone)}, which asks for a password`
       : `${empty} is empty, as from an unset variable`
   return `${cause}: set ${empty ?? BITNAMI_PASSWORD}, or set ALLOW_NONE_AUTHENTICATION=yes to start ${WITHOUT[PASSWORD_FILE]}`
 }

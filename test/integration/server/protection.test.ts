@@ -374,4 +374,6 @@ t.test("Bitnami's variables give the password, and never show it", async (t) => 
     t.notMatch(JSON.stringify(load({ env })), /hush/)
     t.equal(outcomeOf({ env: { ...env, ...remedy } }), 'starts')
   }
+  // `docker --env-file` keeps the quotes.
+  matches(t, errorOf({ env: { ALLOW_NONE_AUTHENTICATION: '"yes"' } }), containing(String.raw`is "\"yes\""`))
 })
