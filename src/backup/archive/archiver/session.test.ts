@@ -122,3 +122,9 @@ t.test('marks the log of a quiet cluster that sends progress notifications every
   }
   t.ok(clock.wallMs() - (await scan()).lastMark!.timeMs <= RECORD_INTERVAL_MAX_MS)
 })
+
+t.test('marks the log of a quiet cluster within two seconds of its start', async (t) => {
+  const { callsIn, scan } = await scene(t)
+  await callsIn(1000)
+  t.equal((await scan()).periods.length, 1)
+})

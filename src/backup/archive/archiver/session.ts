@@ -243,7 +243,8 @@ export class ArchiverSession {
   async #askHead(): Promise<void> {
     const { clock, log } = this.#options
     await this.#begun
-    let seenMs = clock.monotonicMs()
+    // Write the first record early. Its wait would add to the last session's, and make a quick restart look like a pause.
+    let seenMs = -Infinity
     for (;;) {
       await pause(clock, HEAD_EVERY_MS, this.#ended.signal)
       if (this.#ended.signal.aborted) return
