@@ -78,6 +78,17 @@ for (const [why, target, revisions, change] of CASES) {
   })
 }
 
+t.test('verify --replay warns if a restore of the newest state would need a choice of the span', async (t) => {
+  const verifyWith = async (revision: number, bytes: Uint8Array) => {
+    const from = await archiveOf((files) => files.append(fullSnapshotName(revision, at(200), '0000000b'), bytes))
+    return quorateCommand(workbench, ['backup', 'verify', '--replay', `--from=${from}`])
+  }
+  matches(t, await verifyWith(1, empty), { code: 0, stderr: /^Warning: .*would refuse: .*began anew.*--span=0000000a/ })
+  history.toggle(['other'])
+  for (let i = 0; i < 4; i++) history.toggle(['k'])
+  matches(t, await verifyWith(7, await history.snapshot(7)), { code: 0, stderr: '' })
+})
+
 t.test('undelete warns of a corrupt snapshot like a restore', async (t) => {
   const from = await archiveOf((files) => files.append(fullSnapshotName(3, at(10), '0000000a'), snapshot))
   const flags = [`--from=${from}`, '--to-revision=4']

@@ -1,6 +1,7 @@
 import {
   Archive,
   type ArchiveFinding,
+  chooseSpan,
   replayArchive,
   type ReplayOptions,
   type SealedStore,
@@ -67,6 +68,13 @@ async function* findingsOf(
     yield finding
   }
   if (replays) yield* replayArchive({ archive, unreadable, sourceFor: replaySources(store, progress) })
+  // Each span can be sound, and an operator would otherwise learn only in a disaster that a restore needs a choice.
+  if (replays && unreadable.size === 0 && archive.timelines.filter(({ fulls }) => fulls.length > 0).length > 1) {
+    const choice = await chooseSpan(archive, { kind: 'newest' })
+    progress.end()
+    if (typeof choice !== 'string')
+      process.stderr.write(`Warning: a restore of the newest state would refuse: ${choice.manual}\n`)
+  }
   const ids = [...store.keysMet].filter((id) => id !== undefined)
   if (unreadable.size > 0 || ids.length === 0) return
   const facts = { keys: ids.sort().join(' '), plain: store.keysMet.has(undefined) ? 'some' : 'none' }
