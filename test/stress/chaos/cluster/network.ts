@@ -5,7 +5,7 @@
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net'
 import type { SeededRandom } from '#support/base.js'
 import { OPEN, passes, Pipe, type Condition } from './pipe.js'
-import { socketOwner } from './socket-owner.js'
+import { SocketOwners } from './socket-owner.js'
 
 interface Proxy {
   readonly server: Server
@@ -19,6 +19,7 @@ export class Network {
   readonly #proxies = new Map<string, Proxy>()
   readonly #conditions = new Map<string, Condition>()
   readonly #connections = new Set<Connection>()
+  readonly #owners = new SocketOwners()
   /** Number of connections with an identified dialer, for the report. */
   identified = 0
 
@@ -100,7 +101,7 @@ export class Network {
     if (proxyPort === undefined || socket.remotePort === undefined) return undefined
     const processes = [...this.#processes()]
     const pids = processes.map(([, pid]) => pid)
-    const owner = socketOwner(socket.remotePort, proxyPort, pids)
+    const owner = this.#owners.find(socket.remotePort, proxyPort, pids)
     return processes.find(([, pid]) => pid === owner)?.[0]
   }
 }

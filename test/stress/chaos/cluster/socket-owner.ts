@@ -6,10 +6,32 @@ import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
 
 const ESTABLISHED = '01'
 
-/** Returns the one of `pids` with a socket from `port` to `proxyPort` on 127.0.0.1; undefined when there is none. */
-export const socketOwner = (port: number, proxyPort: number, pids: readonly number[]): number | undefined => {
-  const inode = inodeOf(readFileSync('/proc/net/tcp', 'latin1'), port, proxyPort)
-  return inode === undefined ? undefined : pids.find((pid) => holds(pid, `socket:[${inode}]`))
+/**
+ * Keeps its last reading of /proc, which also shows the connections that wait to be accepted. With a reading for each
+ * of them, a busy machine accepts more slowly than restarted members time out and dial again, and none ever connects.
+ */
+export class SocketOwners {
+  #table = ''
+  /** The descriptor of each socket, by the text of its link. */
+  #descriptors = new Map<string, { pid: number; path: string }>()
+
+  /** Returns the one of `pids` with a socket from `port` to `proxyPort` on 127.0.0.1; undefined when there is none. */
+  find(port: number, proxyPort: number, pids: readonly number[]): number | undefined {
+    const known = this.#lookUp(port, proxyPort)
+    if (known !== undefined) return known
+    this.#table = readFileSync('/proc/net/tcp', 'latin1')
+    this.#descriptors = new Map(
+      pids.flatMap((pid) => descriptorsOf(pid).map((path) => [linkOf(path), { pid, path }] as const)),
+    )
+    return this.#lookUp(port, proxyPort)
+  }
+
+  #lookUp(port: number, proxyPort: number): number | undefined {
+    const link = `socket:[${inodeOf(this.#table, port, proxyPort)}]`
+    const found = this.#descriptors.get(link)
+    // Another process may have got the port of a socket that was closed since.
+    return found !== undefined && linkOf(found.path) === link ? found.pid : undefined
+  }
 }
 
 /** `table` is the content of /proc/net/tcp. */
@@ -26,12 +48,12 @@ export const inodeOf = (table: string, localPort: number, remotePort: number): s
 /** Formats 127.0.0.1 and a port like the kernel: bytes of the address in host order. */
 const address = (port: number): string => `0100007F:${port.toString(16).toUpperCase().padStart(4, '0')}`
 
-const holds = (pid: number, wanted: string): boolean => {
+const descriptorsOf = (pid: number): string[] => {
   const directory = `/proc/${pid}/fd`
   try {
-    return readdirSync(directory).some((name) => linkOf(`${directory}/${name}`) === wanted)
+    return readdirSync(directory).map((name) => `${directory}/${name}`)
   } catch {
-    return false // the process is gone
+    return [] // the process is gone
   }
 }
 
