@@ -54,8 +54,8 @@ export class Archivers {
     return this.#log + this.#running.map(({ stderr }) => stderr).join('')
   }
 
-  /** Starts an archiver without waiting for it. */
-  start(): Child {
+  /** Starts an archiver without waiting for it. `program` may be that of another build. */
+  start(program = PROGRAM): Child {
     const { place = this.directory, env } = this.#options
     if (place === this.directory && this.#foreign.length === 0) {
       mkdirSync(place, { recursive: true, mode: 0o700 })
@@ -64,7 +64,7 @@ export class Archivers {
     }
     const flags = ['--full-every=3s', '--sync-interval=20ms', '--lease-interval=500ms', ...this.#flags]
     const args = ['backup', 'run', '--endpoints', this.#endpoints, '--to', place, ...flags]
-    const child = this.#workbench.spawn(process.execPath, [PROGRAM, ...args], env === undefined ? {} : { env })
+    const child = this.#workbench.spawn(process.execPath, [program, ...args], env === undefined ? {} : { env })
     this.#running.push(child)
     return child
   }

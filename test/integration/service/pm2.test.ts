@@ -1,15 +1,31 @@
-// The cron job of docs/node/service.md in four workers of the real PM2, with the packed package.
+// The cron job of docs/node/service.md in four workers of the real PM2, with the packed package, and the upgrade
+// of a service from the last release.
 //
 // Runs: gate, long
 // Needs: pm2
-import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  cpSync,
+  existsSync,
+  globSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import type { ClusterState } from '#src/tools/cli/common/status-text.js'
 import { example } from '../../docs/examples.js'
 import { cleanEnvironment } from '../../support/child.js'
+import { freePortPair } from '../../support/ports.js'
+import { quorateCommand } from '../../support/quorate-command.js'
 import { missing, mustFindTool, repositoryRoot } from '../../support/repository.js'
 import { HANG_MS, waitFor, within } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
+import { buildRelease, cannotBuild } from '../upgrade/build-release.js'
+import { LAST_RELEASE } from '../upgrade/releases.js'
 import { MARK, markedPids } from './fleet.js'
 import { installed } from './installed.js'
 
@@ -32,6 +48,41 @@ for (const task of cron.getTasks().values()) {
   task.on('execution:finished', (run) => note('ran', run))
   task.on('execution:skipped', (run) => isStopping || note('declined', run))
 }
+`
+/**
+ * Takes the place of `cron.js`: each worker writes keys, and so does the leader, with its fence. The file `notes` gets
+ * each outcome. The guide lets a write in flight fail with `UNAVAILABLE` when the member moves to another worker.
+ */
+const WRITERS = `import { appendFileSync, readFileSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { client } from './member.js'
+const note = (fields) => appendFileSync('notes', JSON.stringify({ pid: process.pid, ...fields }) + '\\n')
+const holder = () => readFileSync('data/quorate/pid', 'utf8')
+const stopping = new AbortController()
+const timeoutMs = ${HANG_MS}
+let count = 0
+async function write(signal, leadership) {
+  for (let known = holder(); !signal.aborted; await sleep(100)) {
+    const [key, before] = ['keys/' + process.pid + '/' + count++, holder()]
+    const error = await client.put(key, key, { timeoutMs, ...(leadership && { if: leadership }) }).then(
+      ({ revision }) => note({ key, revision, token: leadership?.revision }),
+      (error) => error,
+    )
+    await client.get(key, { timeoutMs }).catch((error) => note({ failure: 'get: ' + error }))
+    if (!error) known = before
+    else if (error.code !== 'UNAVAILABLE' || holder() === known) note({ failure: 'put: ' + error })
+  }
+}
+const writing = write(stopping.signal)
+let leading
+const lead = (leadership) => (leading = write(AbortSignal.any([stopping.signal, leadership.signal]), leadership))
+client.lead('leader', lead, { ttl: 60 }).catch((error) => stopping.signal.aborted || note({ failure: 'lead: ' + error }))
+export const stopCron = () => (stopping.abort(), Promise.all([writing, leading]))
+`
+/** The release's guide has the data inside the project. Without an address, it would take the port 2379. */
+const RELEASED_MEMBER = `import { startMember } from 'quorate'
+export const member = await startMember({ dataDir: 'data', address: process.env.ADDRESS })
+export const { client } = member
 `
 /** Keeps PM2 from asking its makers for a newer version, and from starting their agent. */
 const OFFLINE = { PM2_DISCRETE_MODE: 'true', PM2_DISABLE_VERSION_CHECK: 'true', PM2_NO_INTERACTION: 'true' }
@@ -159,4 +210,85 @@ t.test('no run happens twice, and a reload misses none', { skip }, async (t) => 
   await waitFor('end of all processes', () => markedPids(cwd).length === 0, { detail, intervalMs: 100 })
   t.same(runsThat('ran'), [...new Set(runsThat('ran'))], 'no run has happened twice')
   t.equal(text(join(home, 'pm2.log')).match(/exited with code \[[1-9]/g), null, 'no worker has failed')
+})
+
+t.test(`a reload upgrades a service from ${LAST_RELEASE}`, { skip: skip || cannotBuild(LAST_RELEASE) }, async (t) => {
+  const workbench = new Workbench(t)
+  const cwd = installed(workbench)
+  const [used, current] = [join(cwd, 'node_modules/quorate'), join(cwd, 'current')]
+  renameSync(used, current)
+  cpSync(join(buildRelease(LAST_RELEASE, workbench.directory()), '../..'), used, { recursive: true })
+  const files = {
+    'package.json': '{ "type": "module" }',
+    'member.js': RELEASED_MEMBER,
+    'cron.js': WRITERS,
+    'app.js': APP,
+    'ecosystem.config.cjs': CONFIG,
+  }
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(cwd, name), text)
+  const { home, pm2 } = pm2In(workbench, cwd, { ADDRESS: `127.0.0.1:${await freePortPair()}` })
+
+  type Note = { pid: number; key?: string; revision?: number; token?: number; failure?: string }
+  const notes = () =>
+    text(join(cwd, 'notes'))
+      .split('\n')
+      .slice(0, -1)
+      .map((line) => JSON.parse(line) as Note)
+  const logs = () => globSync(join(home, '{pm2.log,logs/*}')).map(text).join('')
+  /** Waits until four workers, none of them `gone`, write from now on, and one of them as the leader. Returns them. */
+  const writing = (gone: readonly number[] = []): Promise<number[]> => {
+    const since = notes().length
+    const probe = (): number[] | false => {
+      const recent = notes()
+        .slice(since)
+        .filter(({ pid, key }) => key !== undefined && !gone.includes(pid))
+      const pids = [...new Set(recent.map(({ pid }) => pid))]
+      return pids.length === 4 && recent.some(({ token }) => token !== undefined) && pids
+    }
+    return waitFor('writes of four workers and a leader', probe, {
+      detail: () => logs() + text(join(cwd, 'notes')).slice(-1000),
+      intervalMs: 100,
+    })
+  }
+  /** Runs the project's `quorate` in the guide's shell. */
+  const quorate = async <T>(...args: string[]): Promise<T> => {
+    const shell = ['sh', '-c', '. "$0"; exec "$@"', join(cwd, 'data/quorate/tools.sh')] as const
+    const program = [process.execPath, join(used, 'bin/quorate.js')]
+    const flags = ['-w', 'json', `--dial-timeout=${HANG_MS}ms`, `--command-timeout=${HANG_MS}ms`]
+    const { stdout, stderr } = await quorateCommand(workbench, [...args, ...flags], {}, [...shell, ...program])
+    if (stdout === '') throw new Error(stderr)
+    return JSON.parse(stdout) as T
+  }
+  const build = async () => (await quorate<ClusterState>('status')).members[0]!.build!.commit
+
+  await pm2('start', 'ecosystem.config.cjs')
+  const [old, released] = [await writing(), await build()]
+  // As npm does, this takes the files away from the running workers.
+  rmSync(used, { recursive: true })
+  renameSync(current, used)
+  await writing()
+  await pm2('reload', 'web')
+  await writing(old)
+  t.not(await build(), released, 'the member runs the current build')
+
+  const seen = notes()
+  t.same(
+    seen.filter(({ failure }) => failure !== undefined),
+    [],
+    'no call has failed at a running member',
+  )
+  const { kvs } = await quorate<{ kvs: { key: string; mod_revision: number }[] }>('get', '--prefix', 'keys/')
+  const stored = new Map(kvs.map(({ key, mod_revision }) => [atob(key), mod_revision]))
+  t.same(
+    seen.filter(({ key, revision }) => key !== undefined && stored.get(key) !== revision),
+    [],
+    'no key is lost',
+  )
+  const fenced = seen.filter(({ token }) => token !== undefined).sort((a, b) => a.revision! - b.revision!)
+  const falls = fenced.filter(
+    ({ pid, token }, i) => i > 0 && token! < fenced[i - 1]!.token! + Number(pid !== fenced[i - 1]!.pid),
+  )
+  t.same(falls, [], 'the fencing token never falls, and grows from leader to leader')
+  t.equal(logs().match(/exited with code \[[1-9]|the member has exited/g), null, 'no worker or member has failed')
+  await pm2('kill')
 })

@@ -1,34 +1,101 @@
-// Writers and watchers that continue while their members are replaced.
+// Clients that continue while their members are replaced.
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
-import { CallFailure, type Stream } from '../../support/grpc-client.js'
+import { CallFailure, type CallOptions, type Stream } from '../../support/grpc-client.js'
 import { type BackgroundWriter, Ledger, type Pair } from '../../support/ledger.js'
-import type { KeyValue, PutResponse, RangeResponse, WatchResponse } from '../../support/messages.js'
+import type {
+  KeyValue,
+  LeaseGrantResponse,
+  LeaseKeepAliveResponse,
+  PutResponse,
+  RangeResponse,
+  WatchResponse,
+} from '../../support/messages.js'
 import { delay, waitFor } from '../../support/wait.js'
 
-const CALL_TIMEOUT_MS = 10_000
 const PAUSE_AFTER_FAILURE_MS = 50
-/** Writers slow down while a member starts, which would otherwise compete with them for the processor. */
-const PAUSE_DURING_START_MS = 100
-const PROGRESS_TIMEOUT_MS = 60_000
+/** Writers slow down while a member or a command starts, which would otherwise compete with them for the processor. */
+const PAUSE_DURING_START_MS = 300
+const READ_PAUSE_MS = 100
+const TTL_SECONDS = 600
 const EVERYTHING = { key: Buffer.of(0), range_end: Buffer.of(0) }
 
 /** Formats one change: every key is written once, so keys, revisions and changes correspond. */
 const changeOf = ({ key, value, mod_revision }: KeyValue): string =>
   `${mod_revision} ${key.toString()}=${value.toString()}`
 
+/** Login token for each member; none if it has no entry. */
+type Tokens = ReadonlyMap<ClusterMember, string>
+
 export class Traffic {
+  /** Describes each call or stream that has failed at a member outside its `restart`. None of them is repeated. */
+  readonly failures: string[] = []
   readonly #cluster: Cluster
+  readonly #tokens: Tokens
   readonly #ledger = new Ledger({ lanes: 2, pauseMs: 30 })
   readonly #watchers: Watcher[]
   readonly #writers: ReadonlyMap<ClusterMember, BackgroundWriter>
+  readonly #readers: Promise<void>[] = []
+  /** The member in `restart`, and whether its old process has ended. */
+  #away: { readonly member: ClusterMember; isDown: boolean } | undefined
+  #isSlow = false
+  #isOver = false
 
-  /** Writes and watches through every member of a cluster with an empty store. */
-  constructor(cluster: Cluster) {
+  /** Writes and watches through every member of a cluster with an empty store. `tokens` may change in a `restart`. */
+  constructor(cluster: Cluster, tokens: Tokens = new Map()) {
     this.#cluster = cluster
-    this.#watchers = cluster.members.map((_, i) => new Watcher(cluster, i))
-    this.#writers = new Map(
-      cluster.members.map((member) => [member, this.#ledger.startWritingWith((pair) => this.#put(member, pair))]),
+    this.#tokens = tokens
+    const { members } = cluster
+    this.#watchers = members.map(
+      (_, i) => new Watcher(this, `watcher ${i + 1}`, [...members.slice(i), ...members.slice(0, i)]),
     )
+    this.#writers = new Map(
+      members.map((member) => [member, this.#ledger.startWritingWith((pair) => this.#put(member, pair))]),
+    )
+  }
+
+  /** Adds clients that stay with each member: one watches, and one reads a key and keeps its lease alive. */
+  async addResidents(): Promise<void> {
+    const { members } = this.#cluster
+    const { client } = members[0]!
+    const options = this.optionsAt(members[0]!)
+    const { ID } = await client.call<LeaseGrantResponse>('Lease/LeaseGrant', { TTL: TTL_SECONDS }, options)
+    await client.call('KV/Put', { key: Buffer.from('leased'), lease: ID }, options)
+    for (const member of members) {
+      this.#watchers.push(new Watcher(this, `watcher at ${member.name}`, [member]))
+      this.#readers.push(this.#readAndRenew(member, ID))
+    }
+  }
+
+  /** Stops `member` with SIGTERM while its clients go on. They then wait until `start` has brought it back. */
+  async restart(member: ClusterMember, start: () => Promise<void>): Promise<void> {
+    this.#away = { member, isDown: false }
+    await member.terminate()
+    this.#away.isDown = true
+    await start()
+    // The connection backs off for a moment, and fails calls without sending them.
+    await member.id()
+    this.#away = undefined
+  }
+
+  /** Leaves the processor to the commands of `work`. */
+  async slowDuring<T>(work: () => Promise<T>): Promise<T> {
+    this.#isSlow = true
+    return work().finally(() => (this.#isSlow = false))
+  }
+
+  isDown(member: ClusterMember): boolean {
+    return this.#away?.member === member && this.#away.isDown
+  }
+
+  optionsAt(member: ClusterMember): CallOptions {
+    const token = this.#tokens.get(member)
+    return token === undefined ? {} : { metadata: { token } }
+  }
+
+  noteFailure(member: ClusterMember, what: string, cause: unknown): void {
+    if (this.#away?.member === member) return
+    const when = `${new Date().toISOString()}, restarting: ${this.#away?.member.name ?? 'none'}`
+    this.failures.push(`${what} at ${member.name}: ${String(cause)} (${when})`)
   }
 
   get writes(): number {
@@ -41,7 +108,7 @@ export class Traffic {
     await waitFor(
       `${count} more writes through each of ${members.map(({ name }) => name).join(', ')}`,
       () => goals.every(([member, goal]) => this.#countOf(member) >= goal),
-      { timeoutMs: PROGRESS_TIMEOUT_MS, detail: () => members.map(({ log }) => `\n${log.slice(-2000)}`).join('') },
+      { detail: () => [...this.failures.slice(0, 10), ...members.map(({ log }) => log.slice(-2000))].join('\n') },
     )
   }
 
@@ -66,15 +133,39 @@ export class Traffic {
   }
 
   async #stopWriting(): Promise<void> {
-    await Promise.all([...this.#writers.values()].map((writer) => writer.close()))
+    this.#isOver = true
+    await Promise.all([...this.#readers, ...this.#writers.values().map((writer) => writer.close())])
   }
 
   async #put(member: ClusterMember, { key, value }: Pair): Promise<number | undefined> {
-    if (this.#cluster.running.some(({ isReady }) => !isReady)) await delay(PAUSE_DURING_START_MS)
-    if (!member.running) return undefined
+    if (this.#isSlow || this.#cluster.running.some(({ isReady }) => !isReady)) await delay(PAUSE_DURING_START_MS)
+    if (!member.running || this.isDown(member)) return undefined
     const request = { key: Buffer.from(key), value: Buffer.from(value) }
-    const outcome = await member.client.attempt<PutResponse>('KV/Put', request, { timeoutMs: CALL_TIMEOUT_MS })
+    const outcome = await member.client.attempt<PutResponse>('KV/Put', request, this.optionsAt(member))
+    if (!outcome.ok) this.noteFailure(member, 'put', outcome.failure)
     return outcome.ok ? Number(outcome.value.header.revision) : undefined
+  }
+
+  async #readAndRenew(member: ClusterMember, ID: string): Promise<void> {
+    const { client } = member
+    let renewals: Stream<LeaseKeepAliveResponse> | undefined
+    for (; !this.#isOver; await delay(READ_PAUSE_MS)) {
+      try {
+        if (this.isDown(member)) throw new Error('it is down')
+        const options = this.optionsAt(member)
+        const { kvs } = await client.call<RangeResponse>('KV/Range', { key: Buffer.from('leased') }, options)
+        if (kvs[0]?.lease !== ID) throw new Error('the leased key is gone')
+        renewals ??= client.stream('Lease/LeaseKeepAlive', options)
+        renewals.send({ ID })
+        const TTL = (await renewals.next())?.TTL
+        if (TTL !== String(TTL_SECONDS)) throw new Error(`renewed for ${TTL} s`)
+      } catch (error) {
+        this.noteFailure(member, 'read or renewal', error)
+        renewals?.cancel()
+        renewals = undefined
+      }
+    }
+    renewals?.cancel()
   }
 
   #countOf(member: ClusterMember): number {
@@ -85,7 +176,7 @@ export class Traffic {
 /** Returns all changes in order of revision. A linearizable read, so that a lagging member catches up first. */
 const contentsOf = async ({ client }: ClusterMember): Promise<string[]> => {
   const request = { ...EVERYTHING, sort_target: 'MOD', sort_order: 'ASCEND' }
-  const { kvs } = await client.call<RangeResponse>('KV/Range', request, { timeoutMs: CALL_TIMEOUT_MS })
+  const { kvs } = await client.call<RangeResponse>('KV/Range', request)
   return kvs.map(changeOf)
 }
 
@@ -97,26 +188,22 @@ const differences = (what: string, found: readonly string[], expected: readonly 
   return []
 }
 
-/** Watches all keys from the first revision on; when its stream ends, it resumes on the next member. */
+/** Watches all keys from the first revision on; when its stream ends, it resumes on the next of `members`. */
 class Watcher {
   readonly changes: string[] = []
-  readonly #cluster: Cluster
-  readonly #first: number
+  readonly name: string
+  readonly #traffic: Traffic
   readonly #done: Promise<void>
   #failure: unknown
   #revision = 1
   #finishing = false
   #stream: Stream<WatchResponse> | undefined
 
-  constructor(cluster: Cluster, first: number) {
-    this.#cluster = cluster
-    this.#first = first
-    this.#done = this.#run()
+  constructor(traffic: Traffic, name: string, members: readonly ClusterMember[]) {
+    this.#traffic = traffic
+    this.name = name
+    this.#done = this.#run(members)
     this.#done.catch((error: unknown) => (this.#failure = error))
-  }
-
-  get name(): string {
-    return `watcher ${this.#first + 1}`
   }
 
   /** @throws when the changes up to `revision` do not arrive. */
@@ -124,10 +211,7 @@ class Watcher {
     await waitFor(
       `revision ${revision} at ${this.name}`,
       () => this.#revision >= revision || this.#failure !== undefined,
-      {
-        timeoutMs: PROGRESS_TIMEOUT_MS,
-        detail: () => `it is at ${this.#revision}`,
-      },
+      { detail: () => `it is at ${this.#revision}` },
     )
     this.stop()
     await this.#done
@@ -138,27 +222,30 @@ class Watcher {
     this.#stream?.cancel()
   }
 
-  async #run(): Promise<void> {
-    const { members } = this.#cluster
-    for (let turn = this.#first; !this.#finishing; turn++) {
-      const stream = members[turn % members.length]!.client.stream<WatchResponse>('Watch/Watch')
+  async #run(members: readonly ClusterMember[]): Promise<void> {
+    for (let turn = 0; !this.#finishing; turn++, await delay(PAUSE_AFTER_FAILURE_MS)) {
+      const member = members[turn % members.length]!
+      if (this.#traffic.isDown(member)) continue
+      const stream = member.client.stream<WatchResponse>('Watch/Watch', this.#traffic.optionsAt(member))
       this.#stream = stream
       stream.send({ create_request: { ...EVERYTHING, start_revision: String(this.#revision + 1) } })
+      let cause: unknown = 'the stream has ended'
       try {
         await this.#read(stream)
       } catch (error) {
         // A stopping member breaks its streams. A silent open stream is an error.
         if (!(error instanceof CallFailure)) throw error
+        cause = error
       } finally {
         stream.cancel()
       }
-      await delay(PAUSE_AFTER_FAILURE_MS)
+      if (!this.#finishing) this.#traffic.noteFailure(member, this.name, cause)
     }
   }
 
   async #read(stream: Stream<WatchResponse>): Promise<void> {
     for (;;) {
-      const response = await stream.next(PROGRESS_TIMEOUT_MS)
+      const response = await stream.next()
       if (response === undefined) return
       if (response.canceled) throw new Error(`${this.name} was cancelled: ${response.cancel_reason}`)
       for (const { kv } of response.events) {

@@ -14,7 +14,9 @@ import { HANG_MS, waitFor } from '../../support/wait.js'
 import { WITNESS_FLAG, waitForWitness, waitProtected, warningsOfWitness, witnessOf } from '../../support/witness.js'
 import { Workbench } from '../../support/workbench.js'
 import { buildRelease, cannotBuild } from './build-release.js'
+import { leaderLast, upgradeMember } from './operator.js'
 import { LAST_RELEASE } from './releases.js'
+import { Traffic } from './traffic.js'
 
 const CAUSE = /the witness is not used: m2 runs without --quorate-witness, or runs etcd/
 
@@ -37,6 +39,18 @@ async function protectedPair(workbench: Workbench, prefix: string, mainPath?: st
   await waitProtected(cluster.members)
   return cluster
 }
+
+t.test(`a pair of ${LAST_RELEASE} serves every call while it is upgraded by the manual`, { skip }, async (t) => {
+  const workbench = new Workbench(t)
+  const cluster = await protectedPair(workbench, 'manual', released)
+  const traffic = workbench.own(new Traffic(cluster))
+  await traffic.addResidents()
+  for (const member of await leaderLast(cluster))
+    await upgradeMember({ workbench, cluster, traffic, released: released! }, member)
+  await waitProtected(cluster.members)
+  t.same(await traffic.finish(), [], `${traffic.writes} acknowledged writes are on both members and at all watchers`)
+  t.same(traffic.failures, [], 'no call has failed at a running member')
+})
 
 t.test(`a pair of ${LAST_RELEASE} stays protected while it is upgraded`, { skip }, async (t) => {
   const cluster = await protectedPair(new Workbench(t), 'release', released)
