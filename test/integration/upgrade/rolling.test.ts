@@ -6,7 +6,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { seededRandom } from '#support/base.js'
-import { CertificateLab } from '#support/net/tls/certificates.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { type Cluster, type ClusterMember, STEADY_LEADER } from '../../support/cluster.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import type {
@@ -239,8 +239,10 @@ t.test(`clusters of ${LAST_RELEASE} and the current build`, { skip: cannotBuild(
   const released = buildRelease(LAST_RELEASE, new Workbench(t).directory())
   // A new member is refused for five seconds after a start, so these mostly wait.
   t.jobs = 2
-  t.test('upgrades three members and their archiver by the manual', (t) => byTheManual(t, released))
-  t.test('replaces each member while it leads', (t) => leadersFirst(t, released))
+  t.test('upgrades three members and their archiver by the manual', { skip: missingOpenssl }, (t) =>
+    byTheManual(t, released),
+  )
+  t.test('replaces each member while it leads', { skip: missingOpenssl }, (t) => leadersFirst(t, released))
   t.test('released members get a snapshot from a current leader', (t) => catchUp(t, TODAY, released))
   t.test('current members get a snapshot from a released leader', (t) => catchUp(t, released, TODAY))
 })
