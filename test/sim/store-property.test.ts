@@ -187,7 +187,7 @@ t.test('the store on its files agrees with a list of all changes', async (t) => 
     realDisks++
     return new RealDisk(random)
   }
-  const counts = await searchStore(seedsToRun(88), { newDisk, isLarge: true })
+  const counts = await searchStore(seedsToRun(88, [341_544_370]), { newDisk, isLarge: true })
   t.comment(`note: ${JSON.stringify({ ...counts, realDisks })}`)
   const { lost = 0, ...steps } = counts
   const rare = Object.entries(steps).filter(([, count]) => count <= 24)

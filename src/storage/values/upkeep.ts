@@ -248,7 +248,7 @@ export class ValueFileUpkeep {
       while (file.liveBytes > 0) {
         const now = await this.#measure()
         if (file.liveBytes > now.stepBytes) {
-          if (await file.isShared()) throw spaceMeter.refusal('a hard-linked copy holds the value files')
+          if (await this.#isShared(file)) throw spaceMeter.refusal('a hard-linked copy holds the value files')
           if (await this.#cut(file)) continue
         }
         if (file.liveBytes === 0) return
@@ -310,7 +310,7 @@ export class ValueFileUpkeep {
    */
   async #cut(file: ValueFile): Promise<boolean> {
     const { liveEnd } = file
-    if (liveEnd === 0 || liveEnd === file.count || this.#isClosed || (await file.isShared())) return false
+    if (liveEnd === 0 || liveEnd === file.count || this.#isClosed || (await this.#isShared(file))) return false
     // A record is marked dead before its batch is visible, so new readers could still find it. Wait until the batch is
     // visible, and then for the earlier readers.
     await this.#log.shown()
@@ -366,6 +366,11 @@ export class ValueFileUpkeep {
     const hintAt = await this.#reading(file, () => file.hints())
     for (let record = 0; record < count; record++) if (renewal.isStale(hintAt(record))) return true
     return false
+  }
+
+  /** Counts as a reader: a compaction may kill the last record meanwhile, and `#free` would close the file. */
+  #isShared(file: ValueFile): Promise<boolean> {
+    return this.#reading(file, () => file.isShared())
   }
 
   /** Keeps `file` from being removed during `work`. */
