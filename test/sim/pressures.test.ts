@@ -12,6 +12,7 @@ const FAILED = [
   14_097, // The leader's disk is slower than the writers.
   191, // A connection with too many puts also deletes.
   327_272_238, // The overload begins with thousands of waiting puts on one connection.
+  1_766_540_157, // The first phase stalls the leader's disk.
 ]
 
 const results = new Map<number, readonly string[]>()

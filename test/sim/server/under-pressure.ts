@@ -109,6 +109,8 @@ class Scene {
       if (message.startsWith('handing over because'))
         this.#cooledMs = world.timeline.nowMs + COOLDOWN_MS * 2 ** this.#transfers++
     }
+    // The first phase may stall the leader's disk, before any check has granted it time.
+    this.#transferDueMs = world.timeline.nowMs + TRANSFER_MS
     this.#steady = this.#plan.steady
     void this.#write(this.#steady, [stage.newClient('steady writer')], () => this.#steady !== undefined)
   }
