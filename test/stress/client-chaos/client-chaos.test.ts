@@ -1,5 +1,7 @@
 // The client keeps its promises while its servers are killed, stopped, cut off and compacted. SEED repeats a run's
-// choices; SECONDS=3600 is the long run, for each server.
+// choices; SECONDS=3600 is the long run, for each server. Most calls must succeed within a short timeout.
+//
+// Runs: alone
 import t from 'tap'
 import { runSeed } from '#support/base.js'
 import { missingReference } from '../../support/reference-etcd.js'

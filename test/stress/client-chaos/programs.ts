@@ -56,8 +56,14 @@ export class Programs {
 
   static async start(options: ProgramsOptions): Promise<Programs> {
     const programs = new Programs(options)
-    // One by one: a busy machine would not serve all of them in time.
-    while (programs.#programs.length < options.size) programs.#programs.push(await programs.#next())
+    try {
+      // One by one: a busy machine would not serve all of them in time.
+      while (programs.#programs.length < options.size) programs.#programs.push(await programs.#next())
+    } catch (error) {
+      // Those that run would retry for ever, and keep the failed test's process alive.
+      await programs.close()
+      throw error
+    }
     return programs
   }
 
