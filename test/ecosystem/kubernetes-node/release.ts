@@ -7,7 +7,7 @@ import type { ConnectOptions } from '#src/connect.js'
 import type { CertificateLab } from '#support/net/tls/certificates.js'
 import { example } from '../../docs/examples.js'
 import { mustFindTool, repositoryRoot } from '../../support/repository.js'
-import { waitFor } from '../../support/wait.js'
+import { HANG_MS, waitFor } from '../../support/wait.js'
 import type { Dialed } from './dialer.js'
 import type { KubernetesNode } from './node.js'
 import type { Written } from './writer.js'
@@ -19,7 +19,7 @@ export const STORAGE = 'https://10.0.0.11:5000'
 
 /** Starts a program of this directory. The returned function ends it, and returns its outcome. */
 const startClient = async <Outcome>(
-  node: KubernetesNode,
+  node: Pick<KubernetesNode, 'spawn'>,
   file: string,
   ...args: readonly string[]
 ): Promise<() => Promise<Outcome>> => {
@@ -39,17 +39,48 @@ const startClient = async <Outcome>(
 /** Writes until `done` is called, which checks that no acknowledged write is lost. */
 export const startWriting = async (
   t: Test,
-  node: KubernetesNode,
-  options: ConnectOptions,
-): Promise<{ done(): Promise<void> }> => {
-  const end = await startClient<Written>(node, 'writer.js', JSON.stringify(options))
+  node: Pick<KubernetesNode, 'spawn'>,
+  ...clients: readonly ConnectOptions[]
+): Promise<{ done(): Promise<Written> }> => {
+  const end = await startClient<Written>(node, 'writer.js', ...clients.map((options) => JSON.stringify(options)))
   return {
     done: async () => {
       const written = await end()
-      t.comment(JSON.stringify({ ...written, missing: written.missing.length }))
+      const { count, failures, pauseMs } = written
+      t.comment(`note: ${count} writes, ${failures.length} failed, the longest pause took ${pauseMs} ms`)
+      for (const failure of new Set(failures.map((text) => text.replace(/^\S+ /, '')))) t.comment(`note: ${failure}`)
       t.same(written.missing, [], 'no acknowledged write is lost')
-      t.ok(written.count > 100)
+      t.ok(count > 100)
+      return written
     },
+  }
+}
+
+/**
+ * Asserts that no write fails or is lost during `work`. One client has `options`. Each of `members` has another, which
+ * knows no other endpoint, and so waits while its member is away.
+ */
+export const failsNoWrite = async (
+  t: Test,
+  node: Pick<KubernetesNode, 'spawn'>,
+  options: ConnectOptions,
+  members: readonly string[],
+  work: () => Promise<unknown>,
+): Promise<void> => {
+  const bound = members.map((endpoints) => ({ ...options, endpoints, timeoutMs: HANG_MS }))
+  const writing = await startWriting(t, node, options, ...bound)
+  try {
+    await work()
+  } finally {
+    // A member has no name between its old pod and its new one, and the client does not wait for a name.
+    const isAway = (failure: string): boolean =>
+      members.some((member) => failure.includes(` ${member} EtcdError: Name resolution failed`))
+    const { failures } = await writing.done()
+    t.same(
+      failures.filter((failure) => !isAway(failure)),
+      [],
+      'no write fails',
+    )
   }
 }
 
