@@ -2,10 +2,10 @@
 # Makes images of this machine's own files that stand in for the Dockerfile's base images where those cannot be pulled:
 #   Node.js' image   Node.js with npm, a shell and the programs that the Dockerfile runs, with the libraries that these link
 #   Debian's image   the same without Node.js, npm and libatomic, which Debian's slim image does not have
-#   base-image.sh NODE   path of Node.js; the engine is the one that `docker` talks to
+#   base-image.sh NODE DOCKERFILE   NODE is the path of Node.js; the engine is the one that `docker` talks to
 set -eu
 node=$1
-dockerfile=$(dirname "$0")/../../../Dockerfile
+dockerfile=$2
 root=$(mktemp -d)
 trap 'rm -rf "$root"' EXIT
 

@@ -74,10 +74,11 @@ export class Engine {
   }
 
   /** An engine that the test started cannot pull the base images of the Dockerfile, and gets stand-ins. */
-  provideBaseImages(): void {
+  provideBaseImages(clone = repositoryRoot): void {
     if (!this.isOwn) return
     const script = join(repositoryRoot, 'test/ecosystem/containers/base-image.sh')
-    const { status, stderr } = spawnSync(script, [process.execPath], { env: this.env, encoding: 'utf8' })
+    const args = [process.execPath, join(clone, 'Dockerfile')]
+    const { status, stderr } = spawnSync(script, args, { env: this.env, encoding: 'utf8' })
     if (status !== 0) throw new Error(`no stand-in for the base images: ${stderr}`)
   }
 

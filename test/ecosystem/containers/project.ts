@@ -9,37 +9,52 @@ import type { Workbench } from '../../support/workbench.js'
 import type { Engine } from './engine.js'
 
 const HEALTH_TIMEOUT_MS = 90_000
+const FAST_CHECKS = { interval: '1s', timeout: '3s', retries: 2, start_period: '30s' }
 
 export type Service = 'etcd1' | 'etcd2' | 'etcd3' | 'tls1' | 'tls2' | 'tls3'
 export const PLAIN = ['etcd1', 'etcd2', 'etcd3'] as const
 export const TLS = ['tls1', 'tls2', 'tls3'] as const
+
+/** Changes the manual's upgrade to one of the TLS cluster, as the text below it says. */
+export const forTls = (upgrade: string): string => {
+  const page = readFileSync(join(repositoryRoot, 'docs/operating/containers.md'), 'utf8')
+  return upgrade.replace(/etcd(?=\d)/g, 'tls').replace('status', `$& ${/`(--cacert .*?)`/s.exec(page)![1]}`)
+}
 
 export class Project {
   readonly #engine: Engine
   readonly #name = `quorate-test-${process.pid}`
   /** Name of container, image, volume and network for a member without Compose. */
   readonly lone = `${this.#name}-lone`
-  readonly #files: readonly string[]
+  readonly #directory: string
+  readonly #override: string
+  /** Directory with the Compose file and the sources. */
+  #clone = repositoryRoot
   readonly #ports: ReadonlyMap<Service, number>
   readonly #variables: Readonly<Record<string, string>>
 
   private constructor(engine: Engine, override: string, ports: ReadonlyMap<Service, number>, directory: string) {
     this.#engine = engine
     const certificates = join(directory, 'deploy/certificates')
-    const file = join(repositoryRoot, 'docker-compose.yml')
-    this.#files = ['--project-directory', directory, '--file', file, '--file', override]
+    this.#directory = directory
+    this.#override = override
     this.#ports = ports
     const names = [...PLAIN, ...TLS].map((service) => service.replace('etcd', 'PORT').replace('tls', 'TLS_PORT'))
     const values = [...PLAIN, ...TLS].map((service) => String(ports.get(service)))
     this.#variables = { CERTIFICATES: certificates, ...Object.fromEntries(names.map((name, i) => [name, values[i]!])) }
   }
 
-  /** `directory` stands for the clone: it gets `.env` and the certificates. */
-  static async make(workbench: Workbench, engine: Engine, directory: string): Promise<Project> {
+  /** `directory` stands for the clone: it gets `.env` and the certificates. `healthcheck` overrides the image's. */
+  static async make(
+    workbench: Workbench,
+    engine: Engine,
+    directory: string,
+    healthcheck: object = FAST_CHECKS,
+  ): Promise<Project> {
     const ports = new Map<Service, number>()
     for (const service of [...PLAIN, ...TLS]) ports.set(service, await freePort())
     const service = {
-      healthcheck: { interval: '1s', timeout: '3s', retries: 2, start_period: '30s' },
+      healthcheck,
       build: { context: repositoryRoot, labels: { release: 'first' }, ...(engine.isOwn && { network: 'host' }) },
     }
     const override = join(workbench.directory(), 'override.json')
@@ -53,12 +68,24 @@ export class Project {
     return project
   }
 
+  #files(): string[] {
+    const file = join(this.#clone, 'docker-compose.yml')
+    return ['--project-directory', this.#directory, '--file', file, '--file', this.#override]
+  }
+
+  /** Takes the Compose file and the sources from `clone` from now on, like a checkout of another release. */
+  checkOut(clone: string): void {
+    const [before, after] = [this.#clone, clone].map((path) => `"context":${JSON.stringify(path)}`)
+    writeFileSync(this.#override, readFileSync(this.#override, 'utf8').replaceAll(before!, after!))
+    this.#clone = clone
+  }
+
   async compose(...args: readonly string[]): Promise<string> {
     return this.composeWith({}, ...args)
   }
 
   async composeWith(variables: Readonly<Record<string, string>>, ...args: readonly string[]): Promise<string> {
-    const all = ['--project-name', this.#name, ...this.#files, ...args]
+    const all = ['--project-name', this.#name, ...this.#files(), ...args]
     return this.#engine.compose(all, { ...this.#variables, ...variables })
   }
 
@@ -68,7 +95,9 @@ export class Project {
    * @throws when a command fails.
    */
   async example(text: string, directory: string): Promise<string> {
-    const files = this.#files.map((word) => `'${word}'`).join(' ')
+    const files = this.#files()
+      .map((word) => `'${word}'`)
+      .join(' ')
     // The engine started here has no default network, and builds with that of this machine.
     const [run, build] = this.#engine.isOwn ? [`--network ${this.lone}`, '--network host'] : ['', '']
     const script = `set -eu
@@ -94,8 +123,7 @@ ${this.#withOwnNames(text)}`
 
   /** Makes the next build give other images, as a new release does. */
   changeImages(): void {
-    const override = this.#files.at(-1)!
-    writeFileSync(override, readFileSync(override, 'utf8').replaceAll('"release":"', '$&after '))
+    writeFileSync(this.#override, readFileSync(this.#override, 'utf8').replaceAll('"release":"', '$&after '))
   }
 
   /** Removes everything that exists of it. */

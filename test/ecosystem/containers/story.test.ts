@@ -2,7 +2,7 @@
 //
 // Runs: nightly, long
 // Needs: container engine, compose, etcdctl
-import { chownSync, mkdirSync, readFileSync } from 'node:fs'
+import { chownSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { containing, matches } from '#support/match.js'
@@ -10,11 +10,10 @@ import { example, examplesOf } from '../../docs/examples.js'
 import { HEALTHY } from '../../docs/machine.js'
 import { type Site, drill } from '../../docs/recovery-drill.js'
 import { type CommandResult, etcdctl } from '../../support/etcdctl.js'
-import { repositoryRoot } from '../../support/repository.js'
 import { delay, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { Engine } from './engine.js'
-import { PLAIN, Project, type Service, TLS } from './project.js'
+import { PLAIN, Project, type Service, TLS, forTls } from './project.js'
 import { trySetUps } from './set-ups.js'
 import { underWrites } from './writes.js'
 
@@ -225,9 +224,7 @@ async function story(engine: Engine): Promise<void> {
     t.not((await etcdctl(secure, [...authority, ...refused])).code, 0, 'without a certificate')
     t.not((await etcdctl(project.endpoints(TLS), refused)).code, 0, 'without TLS')
     await isRightInside(t, TLS)
-    const page = readFileSync(join(repositoryRoot, 'docs/operating/containers.md'), 'utf8')
-    const script = upgrade.replace(/etcd(?=\d)/g, 'tls').replace('status', `$& ${/`(--cacert .*?)`/s.exec(page)![1]}`)
-    await underWrites(t, secure, [...authority, ...pair], () => upgrades(t, TLS, script))
+    await underWrites(t, secure, [...authority, ...pair], () => upgrades(t, TLS, forTls(upgrade)))
     await project.compose('stop', ...TLS)
     t.same(await Promise.all(TLS.map(stateOf)), ['exited 0', 'exited 0', 'exited 0'])
   })
