@@ -6,6 +6,7 @@ import { until } from '#support/base.js'
 import { FAR_MS, HandClock } from '#support/env.js'
 import { textCodec } from '#support/net.js'
 import type { EtcdError } from '../api.js'
+import { NotSent } from '../link/link.js'
 import { GrpcLink } from './grpc-link.js'
 
 const METHOD = { name: 'Wait', kind: 'unary', request: textCodec, response: textCodec } as const
@@ -94,4 +95,30 @@ t.test('gives a large request the time to cross a slow link', async (t) => {
   const { isOpenAfter, answerNew } = await heldCall(t, 'x'.repeat(200_000))
   await answerNew()
   t.same([isOpenAfter(55_000), isOpenAfter(2000)], [true, false])
+})
+
+const realLink = (t: Test, endpoint: string): GrpcLink => {
+  const link = new GrpcLink({ clock: Object.assign(new HandClock(), { wallMs: Date.now }), endpoint })
+  t.teardown(() => link.close())
+  return link
+}
+const call = (link: GrpcLink): Promise<unknown> =>
+  link.unary({ name: 'test' }, METHOD, '', { headers: {}, timeoutMs: FAR_MS, connectMs: FAR_MS })
+
+t.test('a call to a name that does not resolve counts as not sent', async (t) => {
+  // No DNS server can be asked for a name with an empty label.
+  const error = await call(realLink(t, 'no..such.invalid:1')).catch((error: unknown) => error)
+  t.ok(error instanceof NotSent && /Name resolution failed/.test(error.reason.message), String(error))
+})
+
+t.test('so does a call whose channel is closed before it has started', async (t) => {
+  const server = createHttp2Server()
+  t.teardown(() => server.close())
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const link = realLink(t, `127.0.0.1:${(server.address() as AddressInfo).port}`)
+  await link.dial(FAR_MS, true)
+  const outcome = call(link).catch((error: unknown) => error)
+  link.close()
+  const error = await outcome
+  t.ok(error instanceof NotSent && /closed before call started/.test(error.reason.message), String(error))
 })

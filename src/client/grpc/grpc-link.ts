@@ -77,8 +77,8 @@ const REASON_MS = 500
 const LASTING = /certificate|alert unknown ca|wrong version number|packet length too long/i
 /** Default connect timeout. When it expires, nothing has been sent, so another server can safely be tried. */
 const CONNECT_MS = 2_000
-/** gRPC's message when it found no connection for a call. */
-const NOT_CONNECTED = /No connection established/
+/** gRPC's messages when it found no connection for a call, as while a pod is replaced and has no name. */
+const NOT_CONNECTED = /No connection established|^Name resolution failed for |^Channel closed before call started$/
 /** gRPC's messages for streams that the other side, often a proxy, has reset or ended without a status. */
 const BROKEN_OFF =
   /^(?:Received RST_STREAM|Call cancelled$|Bandwidth exhausted or memory limit exceeded$|No status information in HTTP trailers)/

@@ -72,15 +72,7 @@ export const failsNoWrite = async (
   try {
     await work()
   } finally {
-    // A member has no name between its old pod and its new one, and the client does not wait for a name.
-    const isAway = (failure: string): boolean =>
-      members.some((member) => failure.includes(` ${member} EtcdError: Name resolution failed`))
-    const { failures } = await writing.done()
-    t.same(
-      failures.filter((failure) => !isAway(failure)),
-      [],
-      'no write fails',
-    )
+    t.same((await writing.done()).failures, [], 'no write fails')
   }
 }
 
