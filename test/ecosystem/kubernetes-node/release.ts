@@ -1,6 +1,6 @@
 // The Helm release `etcd` in a namespace of its own, as an operator sees it. Commands run in a directory with
 // values.yaml and deploy/.
-import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Test } from 'tap'
 import type { ConnectOptions } from '#src/connect.js'
@@ -13,6 +13,18 @@ import type { KubernetesNode } from './node.js'
 import type { Written } from './writer.js'
 
 const PATIENT = { timeoutMs: 180_000, intervalMs: 500 }
+
+/** moto checks a condition and writes in two steps. Members would rightly refuse it whenever two writes both succeed. */
+const ATOMIC_MOTO = `
+import threading
+from moto.s3.responses import S3Response
+from moto.server import main
+lock, put = threading.Lock(), S3Response.put_object
+def in_turn(self):
+    with lock:
+        return put(self)
+S3Response.put_object = in_turn
+main()`
 
 /** Address of the node, where its pods find the object storage. */
 export const STORAGE = 'https://10.0.0.11:5000'
@@ -126,7 +138,8 @@ export class Release {
     lab.certificate('ca', 's3', { names: `IP:${hostname}` })
     const [ca, cert, key] = [lab.path('ca.crt'), lab.path('s3.crt'), lab.path('s3.key')]
     const flags = ['-H', hostname, '-p', port, '-c', cert, '-k', key]
-    this.#node.spawn('env', 'AWS_EC2_METADATA_DISABLED=true', mustFindTool('moto_server'), ...flags)
+    const python = join(realpathSync(mustFindTool('moto_server')), '../python3')
+    this.#node.spawn('env', 'AWS_EC2_METADATA_DISABLED=true', python, '-c', ATOMIC_MOTO, ...flags)
     for (const bucket of buckets) {
       const create = `fetch('${STORAGE}/${bucket}', { method: 'PUT' })`
       await this.until(`NODE_EXTRA_CA_CERTS=${ca} ${process.execPath} --eval "${create}"`)
