@@ -62,13 +62,15 @@ async function staysDown(t: Test, began: StartFlags, returns: StartFlags): Promi
   for (const member of members) t.same(await keysAt(member), ['old'], member.name)
 }
 
+const skip = cannotBuild(LAST_RELEASE)
+// The build blocks this process, so a test that ran beside it could miss its deadline.
+const mainPath = skip === false ? buildRelease(LAST_RELEASE, new Workbench(t).directory()) : undefined
+
 t.jobs = 2
 t.test('the new cluster stays down beside this build', (t) => staysDown(t, TODAY, TODAY))
 t.test('beside etcd', (t) => staysDown(t, { kind: 'reference' }, {}))
 t.test("beside etcd's data", (t) => staysDown(t, { kind: 'reference' }, TODAY))
-t.test(`beside ${LAST_RELEASE}`, { skip: cannotBuild(LAST_RELEASE) }, (t) =>
-  staysDown(t, { mainPath: buildRelease(LAST_RELEASE, new Workbench(t).directory()) }, {}),
-)
+t.test(`beside ${LAST_RELEASE}`, { skip }, (t) => staysDown(t, { mainPath }, {}))
 
 t.test('a cluster that was recreated refuses old disks, and runs on', async (t) => {
   const workbench = new Workbench(t)
