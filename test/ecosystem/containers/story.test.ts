@@ -113,8 +113,14 @@ async function story(engine: Engine): Promise<void> {
 
   const isRightInside = async (t: Test, services: readonly Service[]): Promise<void> => {
     for (const service of services) {
-      const text = await engine.docker('exec', await project.container(service), 'quorate', 'status')
-      t.match(text, containing(`${services.join(', ')}: yes`), `quorate status in ${service}`)
+      const container = await project.container(service)
+      // The file has the default timeouts, so on a busy machine the status can fall into an election.
+      const { code, stdout, stderr } = await waitFor('end of the election', async () => {
+        const status = await engine.run('docker', 'exec', container, 'quorate', 'status')
+        return !/do not agree on a leader|no leader/.test(status.stdout + status.stderr) && status
+      })
+      t.equal(code, 0, `quorate status in ${service}`, { stdout, stderr })
+      t.match(stdout, containing(`${services.join(', ')}: yes`))
     }
   }
   const upgrades = async (t: Test, services: readonly Service[], script: string): Promise<void> => {
