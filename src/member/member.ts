@@ -140,6 +140,7 @@ export class Member implements MemberApi {
       runner,
       barrier,
       submit: (request, caller, waiter) => proposer.submit(request, caller, waiter),
+      refuse: (refusal, request, caller, waiter) => this.#refuse(refusal, request, caller, waiter),
     })
     this.#hashes = new Hashes({ clock, store, committer, metrics })
   }
@@ -293,7 +294,21 @@ export class Member implements MemberApi {
   ): void {
     this.#checks.run(this.#refusalSteps(admission, request, caller), (refusal) => {
       if (refusal === undefined) this.#submit(request, caller, waiter)
-      else waiter.onFailed(refusal)
+      else this.#refuse(refusal, request, caller, waiter)
+    })
+  }
+
+  /**
+   * Refuses a write before the log. A denial must hold after a read barrier too: another member may have acknowledged a
+   * grant that this one has not applied yet.
+   */
+  #refuse(refusal: Status, request: etcdserverpb.InternalRaftRequest, caller: Caller, waiter: ProposalWaiter): void {
+    if (refusal !== errors.permissionDenied) return waiter.onFailed(refusal)
+    const onChecked = (denial: Status | undefined): void =>
+      denial === undefined ? this.propose(request, caller, waiter) : waiter.onFailed(denial)
+    this.readBarrier({
+      onReady: () => this.#checks.run(this.denialSteps(request, caller), onChecked),
+      onFailed: (status) => waiter.onFailed(status),
     })
   }
 

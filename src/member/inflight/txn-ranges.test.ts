@@ -47,6 +47,7 @@ const setUp = async (ver: string) => {
     }),
     runner: { run: (steps, done) => done!(runStepsToEnd(steps)) },
     barrier: { wait: (waiter) => void held.push(waiter) },
+    refuse: (status, _one, _caller, waiter) => waiter.onFailed(status),
     submit: (one, caller, waiter) => {
       assert(waiter.peer === client.peer && waiter.canceled === client.canceled, 'the proposal has lost its client')
       if (state.failure !== undefined) return waiter.onFailed(state.failure)

@@ -35,6 +35,8 @@ export interface TxnRangesOptions {
   readonly runner: Pick<TaskQueue, 'run'>
   readonly barrier: { wait(waiter: ReadWaiter): void }
   readonly submit: (request: etcdserverpb.InternalRaftRequest, caller: Caller, waiter: ProposalWaiter) => void
+  /** Handles a write that this member's permissions refuse. They may be stale. */
+  readonly refuse: (refusal: Status, ...write: Parameters<TxnRangesOptions['submit']>) => void
 }
 
 export class TxnRanges {
@@ -61,9 +63,9 @@ export class TxnRanges {
   }
 
   #check(request: etcdserverpb.InternalRaftRequest, caller: Caller, waiter: ProposalWaiter): void {
-    const { permissions, runner } = this.#options
+    const { permissions, runner, refuse } = this.#options
     const proceed = (refusal: Status | undefined): void =>
-      refusal === undefined ? this.#propose(request, caller, waiter) : waiter.onFailed(refusal)
+      refusal === undefined ? this.#propose(request, caller, waiter) : refuse(refusal, request, caller, waiter)
     const verdict = permissions.beginKeyCheck(caller, request.txn!)
     if (isKeyCheckPending(verdict)) runner.run(verdict, proceed)
     else proceed(verdict)
