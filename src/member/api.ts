@@ -38,6 +38,8 @@ export interface ProposalWaiter extends Partial<Requester> {
 export interface ReadWaiter {
   /** Whether the waiter reads no data: it need not wait for the end of a large entry that is being applied. */
   readonly readsNoData?: boolean
+  /** Whether the client has left. A waiter that holds a client's request needs it, so that the barrier drops it. */
+  readonly canceled?: boolean
   onReady(): void
   onFailed(status: Status): void
 }

@@ -24,7 +24,7 @@ export type {
 export type { ApplyOutcome } from '../core/apply/index.js'
 export type { WatchSink } from '../core/mvcc/index.js'
 export { type KindDurations, RequestDurations, requestTypeLabel } from './inflight/request-durations.js'
-export type { SlowBarrierTimes } from './inflight/read-barrier.js'
+export { type SlowBarrierTimes, readWaiterFor } from './inflight/read-barrier.js'
 
 export type { CapturedState } from './state/backend-committer.js'
 export {

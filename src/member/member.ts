@@ -43,6 +43,7 @@ import type {
 import type { Cluster } from './cluster/cluster.js'
 import { memberMessage } from './cluster/member-changes.js'
 import { BriefWait } from './inflight/brief-wait.js'
+import { readWaiterFor } from './inflight/read-barrier.js'
 import { ResponseCompletion, responseMayNeedReads } from './inflight/response-completion.js'
 import { TxnRanges } from './inflight/txn-ranges.js'
 import { Inspection } from './inspection.js'
@@ -306,10 +307,8 @@ export class Member implements MemberApi {
     if (refusal !== errors.permissionDenied) return waiter.onFailed(refusal)
     const onChecked = (denial: Status | undefined): void =>
       denial === undefined ? this.propose(request, caller, waiter) : waiter.onFailed(denial)
-    this.readBarrier({
-      onReady: () => this.#checks.run(this.denialSteps(request, caller), onChecked),
-      onFailed: (status) => waiter.onFailed(status),
-    })
+    const check = (): void => this.#checks.run(this.denialSteps(request, caller), onChecked)
+    this.readBarrier(readWaiterFor(waiter, check, (status) => waiter.onFailed(status)))
   }
 
   *#refusalSteps(

@@ -276,3 +276,12 @@ t.test('may be redirected while it waits for its barrier, and not once it reads'
   pass()
   t.ok(stream.hasMoreToSend())
 })
+
+t.test('the barrier learns that the client of a waiting stream has left', async (t) => {
+  const member = new FakeMember()
+  const waiters = (member.barriers = [] as NonNullable<FakeMember['barriers']>)
+  const { stream } = start(member, all({ serializable: false }))
+  t.equal(waiters[0]!.canceled, false)
+  stream.onCancel('canceled')
+  t.equal(waiters[0]!.canceled, true)
+})

@@ -18,7 +18,7 @@ import {
   type StreamCall,
   type StreamHandler,
 } from '../../env/index.js'
-import type { MemberApi, ResultWaiter } from '../../member/index.js'
+import { type MemberApi, type ResultWaiter, readWaiterFor } from '../../member/index.js'
 import {
   attachPairs,
   closeResponse,
@@ -93,7 +93,7 @@ export class RangeStream implements StreamHandler<etcdserverpb.RangeRequest> {
       if (isInKeyOrder) this.#next()
       else this.#readAll(request)
     }
-    const waiter = { onReady: start, onFailed: (status: Status) => this.#fail(status) }
+    const waiter = readWaiterFor(this, start, (status) => this.#fail(status))
     whenReadable(this.#options.member, request.serializable, request.revision, waiter)
   }
 

@@ -101,8 +101,12 @@ export abstract class ReadCall<Req, Res extends ResponseWithHeader> implements R
     whenReadable(this.member, serializable, revision, this)
   }
 
+  get canceled(): boolean {
+    return this.call.canceled
+  }
+
   onReady(): void {
-    if (!this.call.canceled) this.read()
+    if (!this.canceled) this.read()
   }
 
   onResult(response: Res): void {

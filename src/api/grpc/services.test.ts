@@ -135,7 +135,9 @@ t.test('KV.Range validates, waits for the read barrier, responds', async (t) => 
   matches(t, waiting.answer, { header: header(3) }, 'the header is of the time of reading')
 
   const left = range({ key })
+  t.equal(member.barriers[0]!.canceled, false)
   left.canceled = true
+  t.equal(member.barriers[0]!.canceled, true, 'so the barrier can drop it')
   const reads = member.reads.length
   member.barriers.shift()!.onReady()
   t.equal(member.reads.length, reads, 'a client that left is not read for')

@@ -367,3 +367,26 @@ t.test('slow batches are reported before their readers continue', async (t) => {
     ],
   )
 })
+
+t.test('readers whose clients have left are dropped at each stage, and the others go on', async (t) => {
+  const { clock, barrier, read, answer } = setup()
+  const confirmed = [read(), read()]
+  await clock.settle()
+  answer(0, 5)
+  const asking = [read(), read()]
+  await clock.settle()
+  const batches = [confirmed, asking, [read(), read()]]
+  for (const [left] of batches) left!.canceled = true
+  barrier.tick(clock.monotonicMs())
+  t.equal(barrier.waiting, 3)
+  answer(1, 5)
+  await clock.settle()
+  answer(2, 5)
+  barrier.onApplied(index(5))
+  for (const readers of batches)
+    t.same(
+      readers.map(({ answers }) => answers),
+      [[errors.contextCanceled.message], ['ok']],
+    )
+  t.equal(barrier.waiting, 0)
+})

@@ -33,7 +33,7 @@ import type { RequestIds } from './request-ids.js'
 
 interface Batch {
   readonly startedMs: number
-  readonly waiters: ReadWaiter[]
+  waiters: ReadWaiter[]
   /** Ids of the requests sent for this batch. A response to any of them counts; all others are stale. */
   readonly contexts: Set<bigint>
   askedMs: number
@@ -203,6 +203,7 @@ export class ReadBarrier {
    * consensus did not respond in time.
    */
   tick(nowMs: number): boolean {
+    this.#dropCanceled()
     this.#releaseEarly()
     while (this.#confirmed.length > 0 && nowMs - this.#confirmed[0]!.startedMs >= this.#timeoutMs) {
       this.#fail(this.#confirmed.shift()!.waiters, errors.timeout)
@@ -285,6 +286,24 @@ export class ReadBarrier {
   }
 
   /**
+   * The transport stops counting a request when its client leaves. Without a quorum, clients that repeat large requests
+   * would fill the memory with those that they have given up.
+   */
+  #dropCanceled(): void {
+    const canceled: ReadWaiter[] = []
+    const remaining = (waiters: ReadWaiter[]): ReadWaiter[] => {
+      if (!waiters.some(isCanceled)) return waiters
+      const kept: ReadWaiter[] = []
+      for (const waiter of waiters) (isCanceled(waiter) ? canceled : kept).push(waiter)
+      return kept
+    }
+    this.#gathering = remaining(this.#gathering)
+    if (this.#asking !== undefined) this.#asking.waiters = remaining(this.#asking.waiters)
+    for (const batch of this.#confirmed) batch.waiters = remaining(batch.waiters)
+    this.#fail(canceled, errors.contextCanceled)
+  }
+
+  /**
    * While a large entry is being applied, releases the confirmed waiters that read no data, such as health checks. They
    * only ask whether the member reaches a quorum and applies entries.
    */
@@ -323,6 +342,21 @@ export class ReadBarrier {
     for (const waiter of waiters) waiter.onFailed(status)
   }
 }
+
+const isCanceled = (waiter: ReadWaiter): boolean => waiter.canceled === true
+
+/** Returns a waiter that is canceled together with `client`. */
+export const readWaiterFor = (
+  client: Pick<ReadWaiter, 'canceled'>,
+  onReady: () => void,
+  onFailed: (status: Status) => void,
+): ReadWaiter => ({
+  get canceled() {
+    return client.canceled === true
+  },
+  onReady,
+  onFailed,
+})
 
 export const encodeContext = (id: bigint): Uint8Array => {
   const bytes = new Uint8Array(CONTEXT_BYTES)

@@ -23,6 +23,7 @@ import type { Store } from '../../core/mvcc/index.js'
 import { closeResponse, quotaCostOf, errors, etcdserverpb } from '../../proto/index.js'
 import type { ProposalWaiter, ReadWaiter } from '../api.js'
 import type { Reads } from '../reads.js'
+import { readWaiterFor } from './read-barrier.js'
 
 const { RangeResponse, ResponseOp, TxnRequest, TxnResponse } = etcdserverpb
 
@@ -59,7 +60,7 @@ export class TxnRanges {
       (caller.kind === 'user' && caller.authRevision > authStore.revision) ||
       ranges.some(({ revision }) => revision > store.revision)
     if (!isBehind) return proceed()
-    barrier.wait({ onReady: proceed, onFailed: (status) => waiter.onFailed(status) })
+    barrier.wait(readWaiterFor(waiter, proceed, (status) => waiter.onFailed(status)))
   }
 
   #check(request: etcdserverpb.InternalRaftRequest, caller: Caller, waiter: ProposalWaiter): void {

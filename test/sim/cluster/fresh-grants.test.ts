@@ -71,3 +71,19 @@ t.test('a member without a quorum cannot know, and denies nothing', async (t) =>
   cluster.cut(follower, ...[...cluster.nodes.values()].filter((node) => node !== follower))
   t.match(await write(request.put({ key: 'a2' }), 'simple'), /^etcdserver: (leader changed|request timed out)$/)
 })
+
+t.test('a write whose client has left does not wait for the barrier', async (t) => {
+  const { cluster, follower } = await granted(clusterVersionRequest('3.6.0'))
+  const { revision } = follower.state.authStore
+  const writes = [
+    [request.put({ key: 'a2' }), revision],
+    [request.txn({ success: [op.put({ key: 'a1' })] }), revision + 1],
+  ] as const
+  const waiters = writes.map(([one, authRevision]) => {
+    const told = new Told()
+    follower.member.propose(one, { kind: 'user', name: 'ann', authRevision }, told)
+    return Object.assign(told, { canceled: true })
+  })
+  await cluster.clock.advance(LAG_MS / 2)
+  for (const { answers } of waiters) t.same(answers, [errors.contextCanceled.message])
+})
