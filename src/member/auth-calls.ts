@@ -118,7 +118,11 @@ export class AuthCalls implements MemberAuthApi {
     password: string,
     gaveUp: AbortSignal,
   ): Promise<etcdserverpb.AuthenticateResponse | Status> {
-    const refusal = await this.#host.barrier.passed()
+    const refusal = await this.#host.barrier.passed({
+      get canceled() {
+        return gaveUp.aborted
+      },
+    })
     if (refusal !== undefined) return refusal
     try {
       return await this.#authenticate(name, password, gaveUp)

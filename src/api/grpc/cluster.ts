@@ -1,7 +1,13 @@
 // etcdserverpb.Cluster: lists and changes the members.
 
 import { type Service, type UnaryCall, unaryMethod } from '../../env/index.js'
-import { type ResponseWithHeader, type MemberApi, type MembersOutcome, tokenOf } from '../../member/index.js'
+import {
+  type ResponseWithHeader,
+  type MemberApi,
+  type MembersOutcome,
+  readWaiterFor,
+  tokenOf,
+} from '../../member/index.js'
 import { etcdserverpb, messageOf } from '../../proto/index.js'
 import { REPORT_HEADER } from '../status/index.js'
 import type { BackupListener } from './backup-listener.js'
@@ -67,7 +73,7 @@ export function clusterService({ member, backups, parsePeerUrls }: ClusterServic
             backups?.onReport(report)
           const answerNow = (): void => listChecked(request, call, caller)
           if (!request.linearizable) return answerNow()
-          member.readBarrier({ onReady: answerNow, onFailed: (status) => call.fail(status) })
+          member.readBarrier(readWaiterFor(call, answerNow, (status) => call.fail(status)))
         },
       }),
       unaryMethod({

@@ -370,23 +370,29 @@ t.test('slow batches are reported before their readers continue', async (t) => {
 
 t.test('readers whose clients have left are dropped at each stage, and the others go on', async (t) => {
   const { clock, barrier, read, answer } = setup()
-  const confirmed = [read(), read()]
-  await clock.settle()
-  answer(0, 5)
-  const asking = [read(), read()]
-  await clock.settle()
-  const batches = [confirmed, asking, [read(), read()]]
+  const batches = []
+  // Two batches are confirmed, one asks, and one gathers.
+  for (let nth = 0; nth < 4; nth++) {
+    batches.push([read(), read()])
+    await clock.settle()
+    if (nth < 2) answer(nth, 5)
+  }
+  const own: string[] = []
+  barrier.wait({ onReady: () => own.push('ok'), onFailed: ({ message }) => own.push(message) })
+  const passed = [barrier.passed({ canceled: true }), barrier.passed()]
   for (const [left] of batches) left!.canceled = true
   barrier.tick(clock.monotonicMs())
-  t.equal(barrier.waiting, 3)
-  answer(1, 5)
-  await clock.settle()
+  t.equal(barrier.waiting, 6)
   answer(2, 5)
+  await clock.settle()
+  answer(3, 5)
   barrier.onApplied(index(5))
   for (const readers of batches)
     t.same(
       readers.map(({ answers }) => answers),
       [[errors.contextCanceled.message], ['ok']],
     )
+  t.same(own, ['ok'], 'a waiter without a client is kept')
+  t.same(await Promise.all(passed), [errors.contextCanceled, undefined])
   t.equal(barrier.waiting, 0)
 })

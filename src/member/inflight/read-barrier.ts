@@ -151,8 +151,8 @@ export class ReadBarrier {
   }
 
   /** Like `wait`; resolves with undefined on success. */
-  passed(): Promise<Status | undefined> {
-    return new Promise((resolve) => this.wait({ onReady: () => resolve(undefined), onFailed: resolve }))
+  passed(client: Pick<ReadWaiter, 'canceled'> = {}): Promise<Status | undefined> {
+    return new Promise((resolve) => this.wait(readWaiterFor(client, () => resolve(undefined), resolve)))
   }
 
   /**

@@ -87,3 +87,13 @@ t.test('a write whose client has left does not wait for the barrier', async (t) 
   await cluster.clock.advance(LAG_MS / 2)
   for (const { answers } of waiters) t.same(answers, [errors.contextCanceled.message])
 })
+
+t.test('neither does a login', async (t) => {
+  const { cluster, follower } = await granted()
+  const client = new AbortController()
+  let outcome: unknown
+  void follower.member.auth.authenticate('ann', 'password', client.signal).then((found) => (outcome = found))
+  client.abort()
+  await cluster.clock.advance(LAG_MS / 2)
+  t.equal(outcome, errors.contextCanceled)
+})
