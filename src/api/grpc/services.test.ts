@@ -449,7 +449,9 @@ t.test('Cluster.MemberList sorts as unsigned, and waits for the read barrier onl
     )
   matches(t, list(true).answer, { header: header(0), members: [{ id: 1n }, { id: 5n }, { id: 2n ** 64n - 1n }] })
   member.barriers = []
-  list(true).canceled = true
+  const left = list(true)
+  t.equal(member.barriers[0]!.canceled, false)
+  left.canceled = true
   t.equal(member.barriers[0]!.canceled, true)
   member.barrierFailure = errors.timeout
   t.equal(list(true).status, errors.timeout)

@@ -10,7 +10,7 @@ import { account, op, request } from '#support/core/apply.js'
 import { Told, proposeAsMember } from '#support/member.js'
 import { SimCluster } from './cluster.js'
 
-const LAG_MS = 400
+const LAG_MS = 600
 const FULL = { code: Code.resourceExhausted, message: 'no room for new keys' }
 
 /** Ann has just been granted the prefix `a`, which the follower does not know yet. A guard refuses the key `a2`. */
@@ -93,7 +93,9 @@ t.test('neither does a login', async (t) => {
   const client = new AbortController()
   let outcome: unknown
   void follower.member.auth.authenticate('ann', 'password', client.signal).then((found) => (outcome = found))
+  await cluster.clock.advance(LAG_MS / 3)
+  t.equal(outcome, undefined)
   client.abort()
-  await cluster.clock.advance(LAG_MS / 2)
+  await cluster.clock.advance(LAG_MS / 3)
   t.equal(outcome, errors.contextCanceled)
 })
