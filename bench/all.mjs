@@ -12,17 +12,13 @@ import { join } from 'node:path'
 import { sized } from './support/brief.mjs'
 import { choices, readOptions, refuse, wordsOf } from './support/options.mjs'
 
-const ONE = 'put, 1 client|put, 1000 clients|range, linearizable|range of|100 watchers|keep-alive'
-const THREE = 'put, 1 client, to the|put, 1000 clients, to all|linearizable, 1000 clients, to all'
 const REDIRECT = '--server-flags=--quorate-redirect-clients'
 
 /** Minutes on two cores, the command, further flags that a brief run leaves out, and the rows. */
 const STEPS = [
   [12, 'ordinary-day', '--rounds 1', 'day,limit,busy,busy-groups,busy-weight,busy-nice'],
   [25, 'kubernetes', '--rounds 3 --contender etcd,quorate,192MiB'],
-  [4, 'loads', '--rounds 1', ONE],
-  [2, 'loads --members 3', '--rounds 1 --warmup 10', THREE],
-  [14, 'small-requests', '--rounds 3'],
+  [5, 'small-requests', '--rounds 3 --members 3'],
   [2, 'outages', '--kills 3 --rounds 1 --seconds 10', 'kill,freeze,link'],
   [2, `outages --application go ${REDIRECT}`, '--rounds 1 --seconds 20', 'cut-leader,cut-follower'],
   [4, 'outages --pair', '--rounds 1 --seconds 5'],
