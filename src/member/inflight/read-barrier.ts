@@ -199,8 +199,8 @@ export class ReadBarrier {
   }
 
   /**
-   * Repeats the request after half a second without a response and fails the batch at the timeout. Returns true when
-   * consensus did not respond in time.
+   * Drops the readers whose clients have left. Repeats the request after half a second without a response, and fails
+   * the batch at the timeout. Returns true when consensus did not respond in time.
    */
   tick(nowMs: number): boolean {
     this.#dropCanceled()

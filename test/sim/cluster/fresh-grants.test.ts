@@ -1,4 +1,4 @@
-// Writes that a follower checks before the log, right after the leader has acknowledged a grant.
+// Writes and logins that wait at a follower, which has not yet applied a grant that the leader has acknowledged.
 // It tests src/member/member.ts.
 //
 // Runs: quick, computing
@@ -88,7 +88,7 @@ t.test('a write whose client has left does not wait for the barrier', async (t) 
   for (const { answers } of waiters) t.same(answers, [errors.contextCanceled.message])
 })
 
-t.test('neither does a login', async (t) => {
+t.test('a login whose client has left does not wait for the barrier', async (t) => {
   const { cluster, follower } = await granted()
   const client = new AbortController()
   let outcome: unknown
