@@ -236,28 +236,31 @@ t.test(`a reload upgrades a service from ${LAST_RELEASE}`, { skip: skip || canno
       .map((line) => JSON.parse(line) as Note)
   /** PM2 repeats "failed to kill" ten times a second while a worker stops, which would bury all other lines. */
   const logs = () =>
-    globSync(join(home, '{logs/*,pm2.log}'))
+    globSync(join(home, '{pm2.log,logs/*}'))
       .map(text)
       .join('')
       .replace(/^.*failed to kill.*\n/gm, '')
-  /** Waits until the writes from now on of workers that are not `gone` satisfy `isEnough`. Returns those workers. */
-  const writes = (what: string, gone: readonly number[], isEnough: (pids: number[], recent: Note[]) => boolean) => {
+  /** Waits until four workers, none of them `gone`, write from now on, and one of them as the leader. Returns them. */
+  const writing = (gone: readonly number[] = []): Promise<number[]> => {
     const since = notes().length
-    let pids: number[] = []
-    const probe = (): number[] | false => {
+    const found = () => {
       const recent = notes()
         .slice(since)
         .filter(({ pid, key }) => key !== undefined && !gone.includes(pid))
-      pids = [...new Set(recent.map(({ pid }) => pid))]
-      return isEnough(pids, recent) && pids
+      return {
+        pids: [...new Set(recent.map(({ pid }) => pid))],
+        hasLeader: recent.some(({ token }) => token !== undefined),
+      }
+    }
+    const probe = (): number[] | false => {
+      const { pids, hasLeader } = found()
+      return pids.length === 4 && hasLeader && pids
     }
     const failures = () => notes().filter(({ failure }) => failure !== undefined)
-    const detail = () => `${JSON.stringify({ pids, gone, failures: failures().slice(-4) })}\n${logs().slice(-3000)}`
-    return waitFor(`writes of ${what}`, probe, { detail, intervalMs: 100 })
+    const detail = () =>
+      `${JSON.stringify({ ...found(), gone, failures: failures().slice(-4) })}\n${logs().slice(-3000)}`
+    return waitFor('writes of four workers and a leader', probe, { detail, intervalMs: 100 })
   }
-  const fourWrite = (gone: readonly number[] = []) => writes('four workers', gone, (pids) => pids.length === 4)
-  const oneLeads = (gone: readonly number[] = []) =>
-    writes('a leader', gone, (_, recent) => recent.some(({ token }) => token !== undefined))
   /** Runs the project's `quorate` in the guide's shell. */
   const quorate = async <T>(...args: string[]): Promise<T> => {
     const shell = ['sh', '-c', '. "$0"; exec "$@"', join(cwd, 'data/quorate/tools.sh')] as const
@@ -268,29 +271,15 @@ t.test(`a reload upgrades a service from ${LAST_RELEASE}`, { skip: skip || canno
     return JSON.parse(stdout) as T
   }
   const build = async () => (await quorate<ClusterState>('status')).members[0]!.build!.commit
-  const candidates = async (): Promise<string[]> => {
-    const { kvs = [] } = await quorate<{ kvs?: { key: string }[] }>('get', '--prefix', 'leader/')
-    return kvs.map(({ key }) => atob(key))
-  }
 
   await pm2('start', 'ecosystem.config.cjs')
-  const [old, released] = [await fourWrite(), await build()]
-  await oneLeads()
+  const [old, released] = [await writing(), await build()]
   // As npm does, this takes the files away from the running workers.
   rmSync(used, { recursive: true })
   renameSync(current, used)
-  await fourWrite()
-  await oneLeads()
+  await writing()
   await pm2('reload', 'web')
-  await fourWrite(old)
-  // A member of the release can take 7 s to stop, and a worker that closes meanwhile cannot resign. Its key then holds
-  // up the election for the whole TTL, counted from the start of the next member.
-  let queue: string[] = []
-  await waitFor('queue of only the new workers', async () => (queue = await candidates()).length === 4, {
-    detail: () => `${queue.join()}\n${logs().slice(-3000)}`,
-    intervalMs: 2000,
-  })
-  await oneLeads(old)
+  await writing(old)
   t.not(await build(), released, 'the member runs the current build')
 
   const seen = notes()
