@@ -47,6 +47,22 @@ t.test('an attempt gets only the time that the call has left', async (t) => {
   t.same([limits, answers], [[1000, 950, 900], [okLeaderResult('3.7.1')]])
 })
 
+t.test('a new leader that is not ready yet is asked again soon, and then ever more rarely', async (t) => {
+  const { clock, network, leadership, calls, ask } = setup()
+  const askedAtMs: number[] = []
+  network.answer = async (_to, _request, timeoutMs) => {
+    askedAtMs.push(1000 - timeoutMs)
+    return version('')
+  }
+  ask()
+  await clock.advance(60)
+  leadership.leader = 3n as MemberId
+  calls.onLeader()
+  await clock.settle()
+  await clock.advance(170)
+  t.same(askedAtMs, [0, 50, 60, 70, 90, 130, 180, 230])
+})
+
 t.test('an unexpected error is thrown instead of being returned as a refusal', async (t) => {
   const { clock, network, calls } = setup()
   network.answer = async () => {

@@ -17,6 +17,11 @@ import { readQueryStatus } from './query-status.js'
 
 /** Pause between two attempts, and between two checks for a leader. */
 const PAUSE_MS = 50
+/**
+ * First pause after a change of leader; it doubles up to `PAUSE_MS`. A new leader refuses calls only until it has
+ * applied its first entry, so a whole pause would needlessly prolong each failover.
+ */
+const FIRST_PAUSE_MS = 10
 
 export interface RefusedClusterCall {
   readonly kind: 'refused'
@@ -89,7 +94,7 @@ export class LeaderCalls {
   async ask<Req, Res, T>(query: LeaderQuery<Req, Res, T>): Promise<LeaderResult<T>> {
     const { clock, leadership, timeoutMs } = this.#options
     const deadlineMs = clock.monotonicMs() + timeoutMs
-    for (;;) {
+    for (let pauseMs = PAUSE_MS; ;) {
       if (this.#closed) return refusedWith(errors.stopped)
       const leftMs = deadlineMs - clock.monotonicMs()
       if (leftMs <= 0) return refusedWith(this.#lateStatus())
@@ -97,8 +102,9 @@ export class LeaderCalls {
       const attempt = this.#try(query, leftMs)
       const answer = await (query.isRepeatable === true ? this.#untilNewLeader(attempt) : attempt)
       if (answer !== undefined) return answer
-      const pauseMs = Math.min(PAUSE_MS, Math.max(0, deadlineMs - clock.monotonicMs()))
-      if (leadership.leader === asked && !this.#closed) await this.#pause(pauseMs)
+      if (leadership.leader === asked && !this.#closed)
+        await this.#pause(Math.min(pauseMs, Math.max(0, deadlineMs - clock.monotonicMs())))
+      pauseMs = leadership.leader === asked ? Math.min(2 * pauseMs, PAUSE_MS) : FIRST_PAUSE_MS
     }
   }
 
