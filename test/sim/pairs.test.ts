@@ -94,7 +94,7 @@ const SEARCHES: readonly (SimulateOptions & { finding: RegExp; first?: number })
   { bug: 'the commit index is not synced before the ticket', ...QUIET, finding: /still waiting for members to serve/ },
 ]
 
-const seeds = seedsToRun(DRAWN)
+const seeds = seedsToRun(DRAWN, [148_999_775])
 const sweep = new Sweep()
 // The search learns of a failure only when this file ends.
 for (const seed of seeds) if (sweep.failed.length === 0) await sweep.run(seed, { scenario: { hasWitness: true } })

@@ -77,6 +77,10 @@ const FOLLOWER = { role: 'follower', tenure: { freshIndex: undefined } }
 const NEEDY = { cause: 'gone', isClaimPrepared: true }
 const CLAIMING = { ...NEEDY, lastIndex: 11, stable: 11, tenure: { claimIndex: 11 } }
 const ALONE = { isAlone: true, record: { holder: SELF } }
+const OLD_DOUBT = { requests: { isFailing: true, isInDoubt: true, failedSwaps: 1, soundPolls: 2 } }
+const UNCREATED = { ...OLD_DOUBT, record: null, ticket: undefined }
+const UNCREATED_OVER = { ...OLD_DOUBT, hasHeardSinceRead: false }
+const RECOVERED = { requests: { soundPolls: 1 } }
 const WRITTEN = { lastIndex: 12, stable: 12, committed: 12, applied: 12, partnerMatch: 12 }
 const NO_TICKET = { ticket: undefined, hasStoredTicket: false }
 const FOREIGN = { record: { id: 8, owner: '9-00000000000000bb' } }
@@ -212,6 +216,13 @@ const ROWS: Record<string, readonly [step: string, state: string, ...Change[]]> 
   'its follower': ['wait', 'waits for other cluster', UNSERVED, ABANDONED, FOLLOWER],
   'its leader has entries to apply': ['wait', 'no ticket', UNSERVED, ABANDONED, { applied: 9 }],
   'an emptied member without a leader': ['wait', 'no ticket', UNSERVED, ABANDONED, FOLLOWER, { hasLeader: false }],
+
+  'a create has just failed': ['create', 'requests fail', UNCREATED, { requests: { soundPolls: 0 } }],
+  'its partner has been away since': ['wait', 'no ticket', UNCREATED, { hasHeardSinceRead: false }],
+  'the same, beside an abandoned record': ['wait', 'other cluster', UNCREATED_OVER, FOREIGN, ABANDONED],
+  'the next attempt to take that is due': ['wait', 'requests fail', UNCREATED_OVER, FOREIGN, ABANDONED, RECOVERED],
+  'a doubt about its own record is old': ['rewrite', 'requests fail', OLD_DOUBT],
+  'an old failure without a doubt': ['create', 'requests fail', UNCREATED, { requests: { isInDoubt: false } }],
 
   'three voters that were a pair': ['create', 'resting', THREE],
   'their leader was removed unawares': ['retire', 'resting', THREE, { record: { index: 11 } }],

@@ -41,6 +41,8 @@ const START_POLLS = 1 / 6
 const UNREAD_POLLS = 6
 /** Attempts to take an abandoned record that need no `RECOVERY_POLLS` between them. The first may wait for the store's check. */
 const QUICK_ATTEMPTS = 4
+/** Time without a failure that shows that a failed request is no longer repeated. It exceeds `RECOVERY_POLLS`. */
+const UNREPEATED_POLLS = 2
 
 export interface WitnessFacts {
   readonly self: MemberId
@@ -360,6 +362,16 @@ const seesOtherVersion = (facts: WitnessFacts, note = noteOf(facts)): boolean =>
 export const isLeaderAlone = (facts: WitnessFacts): boolean =>
   facts.role === 'leader' ? facts.isAlone : facts.hasLeader && noteOf(facts)?.isSingle === true
 
+/**
+ * Only a write ends the doubt about a failed `create`, and none follows while the partner is away. That old failure must
+ * not send the operator to a store that works.
+ */
+function isStillFailing(facts: WitnessFacts): boolean {
+  const { isFailing, isInDoubt, record, soundPolls } = facts.requests
+  const isCreateInDoubt = isInDoubt && (record === undefined || !isOwn(facts, record))
+  return isFailing && !(isCreateInDoubt && soundPolls >= UNREPEATED_POLLS)
+}
+
 export function stateOf(facts: WitnessFacts): WitnessState {
   const { ticket, partner, requests } = facts
   const { note, offer } = facts.tenure
@@ -371,7 +383,7 @@ export function stateOf(facts: WitnessFacts): WitnessState {
   if (facts.isAlone) return 'alone'
   if (note === 'none') return 'partner lacks witness'
   if (isLeaderAlone(facts)) return 'held by partner'
-  if (requests.isFailing) return 'requests fail'
+  if (isStillFailing(facts)) return 'requests fail'
   if (hasServed(facts) && isForeign(facts, record)) return 'other cluster'
   const isOther = offer?.id !== record?.id || (ticket === undefined && seesOtherVersion(facts) && note?.nonce !== 0)
   if (!isLeader && offer !== undefined && isOther) return 'other record'
