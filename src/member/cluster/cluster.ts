@@ -171,8 +171,7 @@ export class Cluster implements MemberClusterApi {
       etcdMembers,
       onDiffers,
     })
-    const term = (): Term => driver.node.term
-    const leaderCalls = (this.leaderCalls = new LeaderCalls({ self, leadership, network, clock, timeoutMs, term }))
+    const leaderCalls = (this.leaderCalls = new LeaderCalls({ self, leadership, network, clock, timeoutMs }))
     const changes = (this.#changes = new MemberChanges({
       beforeRemoval: (id) => this.#transfer.beforeRemoval(id),
       self,
@@ -408,7 +407,7 @@ export class Cluster implements MemberClusterApi {
    */
   onTermStart(term: Term): void {
     this.#config.onTermStart(term)
-    this.leaderCalls.onTermStart(term)
+    this.leaderCalls.onLeader()
   }
 
   /** Called at this leader's first commit. Checks the cluster version. */

@@ -1,5 +1,5 @@
 import t from 'tap'
-import type { MemberId, Term } from '../../base/index.js'
+import type { MemberId } from '../../base/index.js'
 import { errors, quoratepeer } from '../../proto/index.js'
 import { type LeaderResult, LeaderCalls, okLeaderResult, refusedWith } from './leader-calls.js'
 import { queryStatus, readQueryStatus } from './query-status.js'
@@ -13,21 +13,13 @@ const OTHER = 2n as MemberId
 const setup = () => {
   const clock = new HandClock()
   const network = new FakeQueries()
-  const leadership = { leader: OTHER, term: 2 as Term }
-  const calls = new LeaderCalls({
-    self: SELF,
-    leadership,
-    network,
-    clock,
-    timeoutMs: 1000,
-    term: () => leadership.term,
-  })
+  const leadership = { leader: OTHER }
+  const calls = new LeaderCalls({ self: SELF, leadership, network, clock, timeoutMs: 1000 })
   const ask = (): LeaderResult<string>[] => {
     const answers: LeaderResult<string>[] = []
     const asked = calls.ask({
       method: quoratepeer.QueryService.methods.version,
       request: new quoratepeer.VersionRequest(),
-      isRepeatable: true,
       local: async () => okLeaderResult('here'),
       read: ({ server }) => (server === '' ? undefined : okLeaderResult(server)),
     })
@@ -53,30 +45,6 @@ t.test('an attempt gets only the time that the call has left', async (t) => {
   const answers = ask()
   await clock.advance(100)
   t.same([limits, answers], [[1000, 950, 900], [okLeaderResult('3.7.1')]])
-})
-
-t.test('the start of a term keeps its own attempts, and ends pauses and earlier attempts', async (t) => {
-  const { clock, network, leadership, calls, ask } = setup()
-  const respond: ((response: Uint8Array) => void)[] = []
-  network.answer = () => new Promise((resolve) => respond.push(resolve))
-  const [kept, paused, earlier] = [ask(), ask(), ask()]
-  await clock.settle()
-  respond[1]!(version(''))
-  await clock.settle()
-  calls.onTermStart(leadership.term)
-  await clock.settle()
-  t.equal(respond.length, 4, 'only the call that has paused asks again')
-  respond[0]!(version('first'))
-  respond[3]!(version('second'))
-  await clock.settle()
-  t.same([kept, paused], [[okLeaderResult('first')], [okLeaderResult('second')]])
-
-  // The same member leads again, and may never have got the query.
-  calls.onTermStart((leadership.term = 3 as Term))
-  await clock.advance(50)
-  respond[4]!(version('third'))
-  await clock.settle()
-  t.same(earlier, [okLeaderResult('third')])
 })
 
 t.test('an unexpected error is thrown instead of being returned as a refusal', async (t) => {

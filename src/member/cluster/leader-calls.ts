@@ -1,7 +1,7 @@
 // Calls that only the leader can answer, forwarded by any member until a leader answers or the request times out (etcd
 // server/etcdserver/v3_server.go).
 
-import { type MemberId, NO_MEMBER, NO_TERM, type Term } from '../../base/index.js'
+import { type MemberId, NO_MEMBER } from '../../base/index.js'
 import {
   type Clock,
   Code,
@@ -61,14 +61,13 @@ export interface LeaderCallsOptions {
   readonly network: Pick<PeerNetwork<never>, 'query'>
   readonly clock: Clock
   readonly timeoutMs: number
-  term(): Term
 }
 
 /** Forwards calls to the leader, with retries. It does not limit their number; the callers must. */
 export class LeaderCalls {
   readonly #options: LeaderCallsOptions
-  /** Functions that end the wait for a repeatable attempt, with its term, or a pause between attempts, with none. */
-  readonly #wakers = new Map<() => void, Term>()
+  /** Functions that `onLeader` calls. Each ends a pause between attempts, or the wait for a repeatable attempt. */
+  readonly #wakers = new Set<() => void>()
   #closed = false
 
   constructor(options: LeaderCallsOptions) {
@@ -83,20 +82,12 @@ export class LeaderCalls {
 
   /** Called when a leader was elected. Wakes the waiting calls, so that they ask it at once. */
   onLeader(): void {
-    for (const wake of [...this.#wakers.keys()]) wake()
-  }
-
-  /**
-   * Called when the leader of `term` is ready. Attempts of that term go on: they are on their way to that leader, so
-   * giving them up would discard its answers, and cost another round trip.
-   */
-  onTermStart(term: Term): void {
-    for (const [wake, askedIn] of [...this.#wakers]) if (askedIn < term) wake()
+    for (const wake of [...this.#wakers]) wake()
   }
 
   /** Forwards `query` to the leader. Rejects only when `local` or `read` does. */
   async ask<Req, Res, T>(query: LeaderQuery<Req, Res, T>): Promise<LeaderResult<T>> {
-    const { clock, leadership, timeoutMs, term } = this.#options
+    const { clock, leadership, timeoutMs } = this.#options
     const deadlineMs = clock.monotonicMs() + timeoutMs
     for (;;) {
       if (this.#closed) return refusedWith(errors.stopped)
@@ -104,7 +95,7 @@ export class LeaderCalls {
       if (leftMs <= 0) return refusedWith(this.#lateStatus())
       const asked = leadership.leader
       const attempt = this.#try(query, leftMs)
-      const answer = await (query.isRepeatable === true ? this.#untilNewLeader(attempt, term()) : attempt)
+      const answer = await (query.isRepeatable === true ? this.#untilNewLeader(attempt) : attempt)
       if (answer !== undefined) return answer
       const pauseMs = Math.min(PAUSE_MS, Math.max(0, deadlineMs - clock.monotonicMs()))
       if (leadership.leader === asked && !this.#closed) await this.#pause(pauseMs)
@@ -138,13 +129,13 @@ export class LeaderCalls {
   }
 
   /** Settles like `wait`, or resolves with undefined when a leader is elected before. */
-  #untilNewLeader<T>(wait: Promise<T>, askedIn = NO_TERM): Promise<T | undefined> {
+  #untilNewLeader<T>(wait: Promise<T>): Promise<T | undefined> {
     return new Promise((resolve, reject) => {
       const wake = (): void => {
         this.#wakers.delete(wake)
         resolve(undefined)
       }
-      this.#wakers.set(wake, askedIn)
+      this.#wakers.add(wake)
       wait.finally(() => this.#wakers.delete(wake)).then(resolve, reject)
     })
   }

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { NO_TERM, type LeaseId, type MemberId, NO_MEMBER, type Term, index } from '../../base/index.js'
+import { type LeaseId, type MemberId, NO_MEMBER, type Term, index } from '../../base/index.js'
 import { ANONYMOUS, type Caller, Code, PeerUnavailable, type Status, noMetrics } from '../../env/index.js'
 import { Lessor } from '../../core/lease/index.js'
 import { RowBuffer } from '../../core/apply/index.js'
@@ -30,7 +30,7 @@ const setup = (checkpoints = false) => {
   lessor.grant(id(1n), 10, 0, rows)
   const network = new FakeQueries()
   const leadership = { leader: SELF }
-  const leaderCalls = new LeaderCalls({ self: SELF, leadership, network, clock, timeoutMs: 7000, term: () => NO_TERM })
+  const leaderCalls = new LeaderCalls({ self: SELF, leadership, network, clock, timeoutMs: 7000 })
   const ids = [1n, 1n | (1n << 63n), 77n]
   const host = {
     permissions: { beginCheck: () => undefined, beginKeyCheck: () => undefined },
