@@ -100,7 +100,7 @@ const impurities = [
 ].map((selector) => ({ selector, message: 'This file is pure: take values, and return values or steps.' }))
 
 export default tseslint.config(
-  { ignores: ['bundle/**', 'dist/**', 'dist-test/**', 'node_modules/**', '.reference/**', 'src/proto/generated/**'] },
+  { ignores: ['bundle/**', '.cache/**', 'node_modules/**', '.reference/**', 'src/proto/generated/**'] },
   {
     files: ['src/**/*.ts', 'test/**/*.ts'],
     extends: [tseslint.configs.recommendedTypeChecked, tseslint.configs.strict],

@@ -24,11 +24,6 @@ export default {
     'test/support/name-server.ts',
   ],
   project: ['{bin,src,test,bench,scripts}/**/*.{ts,js,mjs,cjs}'],
-  compilers: {
-    // Maps imports of compiled files to their sources. The padding preserves offsets for `--fix`.
-    mjs: (text) =>
-      text.replace(/('[./]+)dist(-test)?\//g, (whole, up, test) => (test ? up : `${up}src/`).padStart(whole.length)),
-  },
   // The generator exports every message and codec.
   ignoreIssues: { 'src/proto/generated/*.ts': ['exports', 'types'] },
   ignoreDependencies: [

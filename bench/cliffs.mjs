@@ -34,7 +34,7 @@
 // requests that began before that may fail. Recovery is the time from the clients' departure until a new one can
 // connect, write and read within 1 s and 12 round trips. In the output, `<` marks a search that served no size, and `≥`
 // one without a failure.
-import { Workbench } from '../dist-test/test/support/workbench.js'
+import { Workbench } from '../test/support/workbench.ts'
 import { sized } from './support/brief.mjs'
 import { CrowdStep, FAULTS } from './support/crowd-step.mjs'
 import { buildGoProgram } from './support/go-program.mjs'

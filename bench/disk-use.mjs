@@ -5,7 +5,7 @@
 import { execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { statSync, writeFileSync } from 'node:fs'
-import { programWith } from '../dist-test/test/support/program.js'
+import { programWith } from '../test/support/program.ts'
 import { BenchServer } from './support/bench-server.mjs'
 import { sized } from './support/brief.mjs'
 import { directoryBytes } from './support/measured-child.mjs'

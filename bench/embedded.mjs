@@ -7,7 +7,7 @@
 // each of puts and gets. Last, a client overwrites keys with `ttl` over gRPC; that figure includes the server's time.
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
-import { Workbench } from '../dist-test/test/support/workbench.js'
+import { Workbench } from '../test/support/workbench.ts'
 import { sized } from './support/brief.mjs'
 import { readOptions } from './support/options.mjs'
 import { compare } from './support/rounds.mjs'

@@ -4,8 +4,8 @@
 //   npm run bench -- key-index [--keys 3000000] [--again 2]
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { OPEN_END } from '#src/core/mvcc/index.js'
-import { KeyIndex } from '#src/core/mvcc/keys/key-index.js'
+import { OPEN_END } from '#src/core/mvcc/index.ts'
+import { KeyIndex } from '#src/core/mvcc/keys/key-index.ts'
 import { sized } from './support/brief.mjs'
 import { readOptions } from './support/options.mjs'
 import { compare } from './support/rounds.mjs'

@@ -6,11 +6,11 @@
 //
 // --scale multiplies the number of objects and the length of each phase. A contender such as 192MiB is this build with
 // that --quorate-memory-limit.
-import { ApiServer } from '../dist-test/test/ecosystem/kubernetes/api-server.js'
-import { buildRelease, cannotBuild } from '../dist-test/test/integration/upgrade/build-release.js'
-import { RELEASES } from '../dist-test/test/integration/upgrade/releases.js'
-import { waitFor } from '../dist-test/test/support/wait.js'
-import { Workbench } from '../dist-test/test/support/workbench.js'
+import { ApiServer } from '../test/ecosystem/kubernetes/api-server.ts'
+import { buildRelease, cannotBuild } from '../test/integration/upgrade/build-release.ts'
+import { RELEASES } from '../test/integration/upgrade/releases.ts'
+import { waitFor } from '../test/support/wait.ts'
+import { Workbench } from '../test/support/workbench.ts'
 import { BenchCluster } from './support/bench-cluster.mjs'
 import { sized } from './support/brief.mjs'
 import { KubernetesTraffic, measure, urlOf } from './support/kubernetes-traffic.mjs'

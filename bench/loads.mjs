@@ -20,8 +20,8 @@
 //   --server-flags=F   our server's own flags, for example "--backend-batch-interval=500ms"
 import { writeFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
-import { CertificateLab } from '#support/net/tls/certificates.js'
-import { Workbench } from '../dist-test/test/support/workbench.js'
+import { CertificateLab } from '#support/net/tls/certificates.ts'
+import { Workbench } from '../test/support/workbench.ts'
 import { BenchCluster } from './support/bench-cluster.mjs'
 import { sized } from './support/brief.mjs'
 import { runCold } from './support/cold.mjs'

@@ -17,8 +17,8 @@
 // (support/distant-witness.mjs). The last has no fault: it counts the elections under full load.
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { Child } from '../dist-test/test/support/child.js'
-import { Workbench } from '../dist-test/test/support/workbench.js'
+import { Child } from '../test/support/child.ts'
+import { Workbench } from '../test/support/workbench.ts'
 import { missingTool } from '../scripts/tools.mjs'
 import { APPLICATIONS } from './support/applications.mjs'
 import { BenchCluster } from './support/bench-cluster.mjs'

@@ -2,7 +2,7 @@
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import protobuf from 'protobufjs'
-import { encodeKeyValue, etcdserverpb, KeyValueView, mvccpb, raftpb } from '../dist/proto/index.js'
+import { encodeKeyValue, etcdserverpb, KeyValueView, mvccpb, raftpb } from '../src/proto/index.ts'
 import { sized } from './support/brief.mjs'
 import { readOptions } from './support/options.mjs'
 import { column, compare } from './support/rounds.mjs'

@@ -2,7 +2,7 @@
 // test/sim/replica-world.ts. Times are simulated, so every machine prints the same:
 //
 //   npm run bench -- replicas [--counts 0,1,5,20]
-import { measure, put, read, startWorld } from '../dist-test/test/sim/replica-world.js'
+import { measure, put, read, startWorld } from '../test/sim/replica-world.ts'
 import { sized } from './support/brief.mjs'
 import { readOptions } from './support/options.mjs'
 import { compare } from './support/rounds.mjs'

@@ -9,10 +9,10 @@
 // The last table is for four workers that share a single member. The one that runs it ends, while another one writes.
 // The figure is the longest time between two records, which includes the writer's own 100 ms.
 import { setTimeout as delay } from 'node:timers/promises'
-import { Fleet, thisNode } from '../dist-test/test/integration/service/fleet.js'
-import { installed } from '../dist-test/test/integration/service/installed.js'
-import { waitFor } from '../dist-test/test/support/wait.js'
-import { Workbench } from '../dist-test/test/support/workbench.js'
+import { Fleet, thisNode } from '../test/integration/service/fleet.ts'
+import { installed } from '../test/integration/service/installed.ts'
+import { waitFor } from '../test/support/wait.ts'
+import { Workbench } from '../test/support/workbench.ts'
 import { memoryOf } from './support/bench-server.mjs'
 import { sized } from './support/brief.mjs'
 import { needPositive, readOptions } from './support/options.mjs'

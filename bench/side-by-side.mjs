@@ -8,7 +8,7 @@
 //
 // A contender is etcd, quorate for this build, or the path of an executable. --scale multiplies the amount of work.
 import { existsSync } from 'node:fs'
-import { Workbench } from '../dist-test/test/support/workbench.js'
+import { Workbench } from '../test/support/workbench.ts'
 import { BenchServer } from './support/bench-server.mjs'
 import { sized } from './support/brief.mjs'
 import { needPositive, needTools, readOptions, refuse } from './support/options.mjs'

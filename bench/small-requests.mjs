@@ -5,7 +5,7 @@
 //                                   [--record FILE]
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
-import { Workbench } from '../dist-test/test/support/workbench.js'
+import { Workbench } from '../test/support/workbench.ts'
 import { BenchCluster } from './support/bench-cluster.mjs'
 import { sized } from './support/brief.mjs'
 import { buildGoProgram } from './support/go-program.mjs'

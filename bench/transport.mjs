@@ -35,10 +35,10 @@ async function serve(kind) {
 }
 
 async function serveOurs() {
-  const { ServicePort, createGrpcServer, listenSpecs } = await import('../dist/net/index.js')
-  const { Invoker } = await import('../dist/api/invoker/index.js')
-  const { silentLogger, unaryMethod } = await import('../dist/env/index.js')
-  const { systemClock } = await import('../dist/host/index.js')
+  const { ServicePort, createGrpcServer, listenSpecs } = await import('../src/net/index.ts')
+  const { Invoker } = await import('../src/api/invoker/index.ts')
+  const { silentLogger, unaryMethod } = await import('../src/env/index.ts')
+  const { systemClock } = await import('../src/host/index.ts')
   const bytes = { decode: (chunk, start, end) => chunk.subarray(start, end), encode: (message) => message }
   const service = {
     name: 'bench.Nothing',

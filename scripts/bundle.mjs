@@ -7,7 +7,7 @@
 //   node scripts/bundle.mjs --force
 //
 // Packages in `dependencies` of package.json stay outside, those in `devDependencies` are inside, with their licences
-// in bundle/THIRD-PARTY-LICENSES.txt. Types are not checked here: `npm run build` does that.
+// in bundle/THIRD-PARTY-LICENSES.txt. Types are not checked here: `npm run types` does that.
 import {
   chmodSync,
   mkdirSync,

@@ -22,10 +22,10 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..')
-const build = spawnSync(process.execPath, [join(root, 'scripts/build.mjs')], { stdio: 'inherit' })
+const build = spawnSync(process.execPath, [join(root, 'scripts/bundle.mjs')], { stdio: 'inherit' })
 if (build.status !== 0) process.exit(build.status ?? 1)
-const { chaos, listFaults } = await import('../dist-test/test/stress/chaos/main.js')
-const { readOptions } = await import('../dist-test/test/stress/chaos/options.js')
+const { chaos, listFaults } = await import('../test/stress/chaos/main.ts')
+const { readOptions } = await import('../test/stress/chaos/options.ts')
 
 let options
 try {

@@ -5,13 +5,13 @@
 //   node scripts/coverage.mjs --add --suite crash   adds to the last result, except for files that have changed since
 //   node scripts/coverage.mjs --add                 only prints the last result
 //
-// It measures dist/ and the program in bundle/, in all processes that the tests start. Do not build meanwhile. The exit
+// It measures src/ and the program in bundle/, in all processes that the tests start. Do not build meanwhile. The exit
 // code is that of the tests.
 //
 // A line has run if any part of it has, so it does not see the untaken branch of `if (x) return`. V8 also counts the
 // lines between a call that throws and the next branch. These are not measured:
 // - browsers, containers, Bun, Deno, worker threads, and copies of the package outside of the repository;
-// - the bundles of the library and the client, which have no positions (their tests mostly use dist/);
+// - the bundles of the library and the client, which have no positions (their tests mostly use src/);
 // - a process that crashes, that has no handler for another process' stop signal, or that is killed while frozen or
 //   busy for 30 s, with its group, or by another program than Node.js.
 // The code cache is off, and a killed process first ends its turn of the event loop.

@@ -14,20 +14,20 @@
 //   --seconds 75                                       CPU time for each mutant
 //   --mutant NAME --test WORD                          tries the test files whose path contains WORD; may be repeated
 //
-// --changed uses unit tests, sim, crash and integration, except files that are nightly or need a tool or the bundle. A
+// --changed uses unit tests, sim, crash and integration, except files outside the gate or that need a tool or the bundle. A
 // mutant is `found` if a test fails twice with it and passes without it, or if it makes a fast test time out. A failure
 // without that proof is `undecided`. `survived` and `never run` hold only for the files that were tried.
 import { existsSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
+import { seededRandom } from '../test/support/unit/base.ts'
 import { changedMutants } from './mutants/changed.mjs'
-import { allTests } from './mutants/nearness.mjs'
-import { copyBuild, plant, plantForTests } from './mutants/plant.mjs'
+import { copySources, plant, plantForTests } from './mutants/plant.mjs'
 import { Simulator } from './mutants/simulator.mjs'
 import { findMutant, mutantsOf, sources } from './mutants/sites.mjs'
 import { TestSearch } from './mutants/test-search.mjs'
-import { build } from './test/build.mjs'
+import { allTests } from './test/nearness.mjs'
 import { root } from './test/suites.mjs'
 
 const { values, positionals } = parseArgs({
@@ -52,8 +52,6 @@ if (positionals.length > 0 && values.changed === undefined) refuse('directories 
 // Runs the handlers that end the tests and remove the copy.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(1))
 
-build()
-const { seededRandom } = await import('../dist-test/test/support/unit/base.js')
 const random = seededRandom(first)
 const mutants =
   values.mutant?.map((name) => findMutant(name) ?? refuse(`no such mutant: ${name}`)) ?? take(candidates(), count)
@@ -66,7 +64,7 @@ if (values.changed !== undefined || values.test !== undefined) {
   await tryTests()
   finish(0)
 }
-const copy = copyBuild()
+const copy = copySources()
 plant(mutants, copy)
 /** For each mutant, the seeds that ran its line and passed. */
 const passed = mutants.map(() => new Set())

@@ -8,21 +8,20 @@
 // the summary. The last line is "N passed, N failed", counting runs of files. A fault that the simulated cluster
 // has never judged counts as a failure (test/sim/server/tally.ts).
 import { randomInt } from 'node:crypto'
-import { readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
-import { dirname, join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { build } from './test/build.mjs'
+import { bundle } from './test/build.mjs'
+import { importsOf, textOf } from './test/imports.mjs'
 import { failureExcerpt } from './test/report.mjs'
 import { Runner } from './test/run-files.mjs'
 import { replayCommand } from './test/seed.mjs'
-import { isAlone, missingFor, root, testFiles } from './test/suites.mjs'
+import { isAlone, missingFor, needsBundle, testFiles } from './test/suites.mjs'
 
 /** Shares of the time. Simulated faults find more per minute than real processes do. */
 const WEIGHTS = { sim: 35, unit: 30, crash: 20, compat: 5, integration: 5, stress: 5 }
 const USES_SEED = /\b(?:seedsToRun\(|runSeed\(\)|seededRandom\(\))/
-const IMPORT = /\bfrom '((?:\.\.?|#support)\/[^']+\.js)'/g
-const SUPPORT = join(root, 'dist-test/test/support/unit')
+/** Defines the functions that read the seed. */
+const SEEDS = 'test/support/unit/base.ts'
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -34,7 +33,6 @@ if (!(minutes > 0 && Number.isFinite(minutes))) {
   process.exit(2)
 }
 
-build()
 /** Faults that the runs of the simulated cluster have drawn and judged. */
 const marks = []
 
@@ -47,6 +45,7 @@ for (const file of testFiles()) {
   // The order decides between files that have not run, so that short searches do not all try the same ones.
   else targets.splice(randomInt(targets.length + 1), 0, { file, runs: 0, seeds: 0, seconds: 0, running: 0 })
 }
+if (targets.some(({ file }) => needsBundle(file))) bundle()
 const groups = [...new Set(targets.map(({ file }) => file.group))].map((name) => ({
   name,
   targets: targets.filter(({ file }) => file.group === name),
@@ -87,7 +86,7 @@ async function search() {
 
 /** Returns the number of faults that were never judged. */
 async function printTally() {
-  const { Tally } = await import('../dist-test/test/sim/server/tally.js')
+  const { Tally } = await import('../test/sim/server/tally.ts')
   const tally = new Tally()
   for (const ofRun of marks) tally.add(ofRun, true)
   console.log(tally.render())
@@ -111,16 +110,11 @@ function sum(targets, field) {
 }
 
 /** Reports whether the file reads the seed, itself or in the test support that it imports. */
-function takesSeed({ path }) {
-  const paths = new Set([path])
-  for (const path of paths) {
-    const text = readFileSync(path, 'utf8')
-    if (USES_SEED.test(text)) return true
-    for (const [, name] of text.matchAll(IMPORT)) {
-      const imported = name.startsWith('#') ? name.replace('#support', SUPPORT) : join(dirname(path), name)
-      // base.js defines the functions that read the seed.
-      if (imported.startsWith(join(root, 'dist-test')) && imported !== join(SUPPORT, 'base.js')) paths.add(imported)
-    }
+function takesSeed({ name }) {
+  const names = new Set([name])
+  for (const each of names) {
+    if (USES_SEED.test(textOf(each))) return true
+    for (const imported of importsOf(each)) if (imported.startsWith('test/') && imported !== SEEDS) names.add(imported)
   }
   return false
 }

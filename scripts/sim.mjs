@@ -11,12 +11,13 @@
 //
 //   --raft --options '{"crashes":0}'         overrides what the seed draws (test/sim/raft/options.ts)
 //   --raft --steps N                         events before the faults end (5000, as in the tests)
+import { enableCompileCache } from 'node:module'
 import { pathToFileURL } from 'node:url'
 import { parseArgs } from 'node:util'
 import { measureCoverage } from './mutants/gaps.mjs'
-import { copyBuild, plant, switchOn } from './mutants/plant.mjs'
+import { copySources, plant, switchOn } from './mutants/plant.mjs'
 import { findMutant } from './mutants/sites.mjs'
-import { build } from './test/build.mjs'
+import { NODE_COMPILE_CACHE } from './test/run-files.mjs'
 import { root } from './test/suites.mjs'
 
 const { values } = parseArgs({
@@ -38,11 +39,12 @@ if (![first, count, steps].every((value) => Number.isSafeInteger(value) && value
 const seeds = Array.from({ length: count }, (_, i) => first + i)
 if (values.coverage && values.mutant !== undefined) refuse('--coverage measures the product without --mutant')
 
-build()
-const built = values.mutant === undefined ? root : copyBuild()
-const load = (path) => import(pathToFileURL(`${built}/dist-test/test/sim/${path}`))
+// Code from a cache has no counters for its blocks.
+if (!values.coverage) enableCompileCache(NODE_COMPILE_CACHE)
+const tree = values.mutant === undefined ? root : copySources()
+const load = (path) => import(pathToFileURL(`${tree}/test/sim/${path}`))
 if (values.mutant !== undefined) {
-  plant([findMutant(values.mutant) ?? refuse(`no such mutant: ${values.mutant}`)], built)
+  plant([findMutant(values.mutant) ?? refuse(`no such mutant: ${values.mutant}`)], tree)
   switchOn([0])
 }
 const withMutant = values.mutant === undefined ? '' : ` --mutant ${values.mutant}`
@@ -53,8 +55,8 @@ console.log(`${failures} of ${count} seeds failed`)
 process.exit(failures === 0 ? process.exitCode : 1)
 
 async function runServers() {
-  const { BUGS } = await load('server/bugs.js')
-  const { RARE_PATHS, Sweep, replayCommand } = await load('server/simulate.js')
+  const { BUGS } = await load('server/bugs.ts')
+  const { RARE_PATHS, Sweep, replayCommand } = await load('server/simulate.ts')
   const { bug, verbose } = values
   if (bug !== undefined && !(bug in BUGS)) refuse(`--bug takes one of: ${Object.keys(BUGS).join(', ')}`)
   const print = (line, kind) => (kind === 'event' || verbose) && console.log(line)
@@ -68,7 +70,7 @@ async function runServers() {
     else if (violations.length > 0) console.log(`${replayCommand(seed, options)}${withMutant}\n  ${violations[0]}`)
   }
   if (count === 1) return failed.length
-  const paths = { ...RARE_PATHS, ...(scenario?.hasWitness && (await load('server/witness.js')).WITNESS_PATHS) }
+  const paths = { ...RARE_PATHS, ...(scenario?.hasWitness && (await load('server/witness.ts')).WITNESS_PATHS) }
   for (const name of Object.keys(paths)) console.log(`${String(reached.get(name) ?? 0).padStart(8)}  ${name}`)
   console.log(tally.render())
   if (tally.neglected.length > 0) process.exitCode = 1
@@ -78,7 +80,7 @@ async function runServers() {
 }
 
 async function runRaft() {
-  const { replayCommand, simulate } = await load('raft/simulate.js')
+  const { replayCommand, simulate } = await load('raft/simulate.ts')
   const options = JSON.parse(values.options ?? '{}')
   return seeds.filter((seed) => {
     const { world, error } = simulate(seed, steps, { options }, count === 1 ? (line) => console.log(line) : undefined)

@@ -21,9 +21,9 @@ try {
   process.exit(2)
 }
 
-const build = spawnSync(process.execPath, [fileURLToPath(new URL('build.mjs', import.meta.url))], { stdio: 'inherit' })
+const build = spawnSync(process.execPath, [fileURLToPath(new URL('bundle.mjs', import.meta.url))], { stdio: 'inherit' })
 if (build.status !== 0) process.exit(build.status ?? 1)
-const { soak } = await import('../dist-test/test/stress/soak/run.js')
+const { soak } = await import('../test/stress/soak/run.ts')
 
 try {
   await soak({

@@ -1,4 +1,4 @@
-// The test command: builds, lints, runs test files and adds up the results.
+// The test command: checks the types, lints, runs test files and adds up the results.
 //
 // The last line is "N passed, N failed", followed by ", N skipped" if any were. The summary has one line for each reason
 // to skip, with the way to install a missing tool. A file that is skipped as a whole counts as one test.
@@ -10,31 +10,31 @@
 // idle processor time with lint and the files that only compute, at a low priority.
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
-import { build, buildExecutable, hasExecutable } from './test/build.mjs'
+import { buildExecutable, bundle, checkTypes, hasExecutable } from './test/build.mjs'
 import { changedFiles, concernedTests, testsNamed, widerCommands } from './test/changes.mjs'
 import { COMPUTING_FLAGS } from './test/computing.mjs'
 import { cpuSecondsOfEnded } from './test/cpu.mjs'
 import { lint } from './test/lint.mjs'
 import { Report } from './test/report.mjs'
 import { Runner, endBackground } from './test/run-files.mjs'
-import { batchesOf, isAlone, isComputing, isInGate, isQuick, isShared, missingFor, testFiles } from './test/suites.mjs'
+import { batchesOf, isAlone, isComputing, isInGate, isQuick, isShared, missingFor, needsBundle, testFiles } from './test/suites.mjs'
 
 /** More processes than processors, because tests spend much time waiting. */
 const MORE_WORKERS = 2
-/** Nightly files build images, boot machines, or run all of `npm test` under Wine. */
-const NIGHTLY_TIMEOUT_MS = 60 * 60_000
+/** Files outside the gate build images, boot machines, or run all of `npm test` under Wine. */
+const RELEASE_TIMEOUT_MS = 60 * 60_000
 const PROCESSORS = Math.min(4, availableParallelism())
 
 const USAGE = `Usage: node scripts/test.mjs [flags] [path or word]...
 
-Builds, and runs tests. Without arguments, it runs lint and all tests (npm run test:all).
+Runs tests. Without arguments, it checks the types, and runs lint and all tests (npm run test:all).
 
   node scripts/test.mjs src/core/lease         the test files whose path contains this text
   node scripts/test.mjs FILE                   the tests nearest to this source file or page
 
   --changed              lint and the tests nearest to your changes since main (npm run check)
   --quick                unit and smoke tests, which need only Node.js (npm test)
-  --gate                 lint and all tests that are not marked "nightly" (.ci/run)
+  --gate                 lint and all tests that are not marked "release" (.ci/run)
   --suite unit,sim       only these suites: "unit" is in src/, the others are directories below test/
   --without patroni,ui   leave these suites out; "quick" stands for the files of --quick
   --package              test the npm package instead of the executable, as --quick and --changed do
@@ -48,7 +48,7 @@ if (values.help) {
 const wantedSuites = values.suite?.split(',')
 const isEverything = wantedSuites === undefined && positionals.length === 0
 
-build()
+if (isEverything) checkTypes()
 
 const changed = values.changed ? changedFiles() : undefined
 const wanted = wantedFiles()
@@ -60,6 +60,7 @@ for (const file of wanted) {
   if (reason === undefined) runnable.push(file)
   else missing.push(reason)
 }
+if (runnable.some(needsBundle)) bundle()
 const mayStartServers = runnable.some((file) => file.suite !== 'unit' && !isComputing(file))
 const usesExecutable = !values.quick && !values.changed && !values.package && hasExecutable()
 const executable = usesExecutable && mayStartServers ? buildExecutable() : undefined
@@ -125,7 +126,7 @@ function wantedFiles() {
 
 /**
  * The gate's files that run alone measure memory, and leave processors idle for minutes. They come first, so that the
- * background can use that time. Nightly ones measure time, and wait until the background has ended too.
+ * background can use that time. The others measure time, and wait until the background has ended too.
  */
 async function runForeground() {
   await drain(jobsOf(runnable.filter((file) => isAlone(file) && isInGate(file))))
@@ -138,7 +139,7 @@ async function drain(jobs) {
 }
 
 async function runBatch(files) {
-  const timeoutMs = files.every(isInGate) ? undefined : NIGHTLY_TIMEOUT_MS
+  const timeoutMs = files.every(isInGate) ? undefined : RELEASE_TIMEOUT_MS
   const runner = new Runner({
     timeoutMs,
     isBackground: files.every(isBackground),

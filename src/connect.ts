@@ -1,11 +1,11 @@
 // Entry point of `quorate/client`: a client for any etcd, without the server.
 
-import type { ConnectOptions, EtcdClient, TestHooks } from './client/api.js'
-import { connectWith, testHookRegistrar } from './client/index.js'
-import { readOperatorFile } from './files/index.js'
-import { lookupWithLibc, stayAwake, systemClock, systemRandom } from './host/index.js'
+import type { ConnectOptions, EtcdClient, TestHooks } from './client/api.ts'
+import { connectWith, testHookRegistrar } from './client/index.ts'
+import { readOperatorFile } from './files/index.ts'
+import { lookupWithLibc, stayAwake, systemClock, systemRandom } from './host/index.ts'
 
-export * from './client/api.js'
+export * from './client/api.ts'
 
 /**
  * Resolves when a server has answered and accepted the user.

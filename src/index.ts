@@ -1,4 +1,4 @@
 // The package `quorate`: runs etcd inside other programs.
-export * from './connect.js'
-export * from './server/embed/index.js'
-export * from './server/supervisor/index.js'
+export * from './connect.ts'
+export * from './server/embed/index.ts'
+export * from './server/supervisor/index.ts'

@@ -9,20 +9,20 @@
 //
 // The three calls below come first because they affect all later code: the way it writes to stdout and stderr, the file
 // names in its stack traces, and whether its compiled form is cached between starts.
-import { runCommand } from './tools/cli/index.js'
+import { runCommand } from './tools/cli/index.ts'
 import {
   hasHiddenNodeOptions,
   nameSources,
   platformProblem,
   shareStandardStreams,
   useCompiledCode,
-} from './tools/launch/index.js'
+} from './tools/launch/index.ts'
 
 shareStandardStreams()
 nameSources()
 useCompiledCode()
 // If there are options to apply, this executes the program again with them, and does not return.
-if (hasHiddenNodeOptions()) (await import('./host/index.js')).applyNodeOptions()
+if (hasHiddenNodeOptions()) (await import('./host/index.ts')).applyNodeOptions()
 try {
   const code = await runCommand(process.argv.slice(2))
   if (code !== undefined) process.exitCode = code

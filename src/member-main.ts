@@ -1,6 +1,6 @@
 // Entry point of the child process of `startMember`: the ordinary server, but stopped by its parent, not by a signal.
-import { serveParent } from './tools/cli/supervised.js'
-import { nameSources, platformProblem, useCompiledCode } from './tools/launch/index.js'
+import { serveParent } from './tools/cli/supervised.ts'
+import { nameSources, platformProblem, useCompiledCode } from './tools/launch/index.ts'
 
 nameSources()
 useCompiledCode()

@@ -4,7 +4,7 @@
 // An application is opened with a workbench and the client URLs. The result calls until the given promise settles, and
 // resolves with the start of each failed call, the number of lost sessions and the longest silence of a watch.
 import { setTimeout as delay } from 'node:timers/promises'
-import { waitFor, within } from '../../dist-test/test/support/wait.js'
+import { waitFor, within } from '../../test/support/wait.ts'
 import { buildGoProgram } from './go-program.mjs'
 
 const CLIENTS = 12
@@ -46,8 +46,8 @@ async function node(workbench, urls) {
 
 /** The clients use one API server, whose key is a ConfigMap. They have no sessions. */
 async function kubernetes(workbench, urls) {
-  const { CertificateLab } = await import('../../dist-test/test/support/unit/net/tls/certificates.js')
-  const { ApiServer } = await import('../../dist-test/test/ecosystem/kubernetes/api-server.js')
+  const { CertificateLab } = await import('../../test/support/unit/net/tls/certificates.ts')
+  const { ApiServer } = await import('../../test/ecosystem/kubernetes/api-server.ts')
   const lab = workbench.own(new CertificateLab())
   lab.createCa('ca')
   lab.certificate('ca', 'server')

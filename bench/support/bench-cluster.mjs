@@ -1,6 +1,6 @@
 // The servers of one contender: a single one, or a cluster on this machine. Figures are sums over the members.
 import { setTimeout as delay } from 'node:timers/promises'
-import { waitFor } from '../../dist-test/test/support/wait.js'
+import { waitFor } from '../../test/support/wait.ts'
 import { BenchServer } from './bench-server.mjs'
 import { sized } from './brief.mjs'
 

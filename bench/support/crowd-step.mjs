@@ -1,7 +1,7 @@
 // One step of cliffs.mjs: three fresh members a round trip apart, perhaps a proxy, and a crowd (go/crowd) of one size.
-import { freePort } from '../../dist-test/test/support/ports.js'
-import { waitFor, within } from '../../dist-test/test/support/wait.js'
-import { Workbench } from '../../dist-test/test/support/workbench.js'
+import { freePort } from '../../test/support/ports.ts'
+import { waitFor, within } from '../../test/support/wait.ts'
+import { Workbench } from '../../test/support/workbench.ts'
 import { BenchCluster } from './bench-cluster.mjs'
 import { memoryOf } from './bench-server.mjs'
 import { sized } from './brief.mjs'

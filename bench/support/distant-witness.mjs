@@ -1,9 +1,9 @@
 // The witness of a pair: MinIO without TLS, behind a relay that adds a round trip (go/delay). It ends with the process.
-import { ObjectStorage, storageEnvironment } from '../../dist-test/test/support/object-storage.js'
-import { freePort } from '../../dist-test/test/support/ports.js'
-import { waitFor } from '../../dist-test/test/support/wait.js'
-import { WITNESS_FLAG } from '../../dist-test/test/support/witness.js'
-import { Workbench } from '../../dist-test/test/support/workbench.js'
+import { ObjectStorage, storageEnvironment } from '../../test/support/object-storage.ts'
+import { freePort } from '../../test/support/ports.ts'
+import { waitFor } from '../../test/support/wait.ts'
+import { WITNESS_FLAG } from '../../test/support/witness.ts'
+import { Workbench } from '../../test/support/workbench.ts'
 import { buildGoProgram } from './go-program.mjs'
 
 export class DistantWitness {

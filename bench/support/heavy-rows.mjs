@@ -4,7 +4,7 @@
 //   prepare   returns the function that is measured, which resolves with the number of its calls that failed
 //   verify    throws unless the request had its effect
 import { fileURLToPath } from 'node:url'
-import { waitFor } from '../../dist-test/test/support/wait.js'
+import { waitFor } from '../../test/support/wait.ts'
 import { sized } from './brief.mjs'
 import { RawClient } from './raw-client.mjs'
 import { RANGE, TXN, bytesAt, leasedPutRequest, putRequest, rangeRequest, txnOfPuts, txnOfRanges } from './requests.mjs'

@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
-import { CertificateLab } from '#support/net/tls/certificates.js'
+import { CertificateLab } from '#support/net/tls/certificates.ts'
 import { buildGoProgram } from './go-program.mjs'
 
 const HUNG_MS = 600_000

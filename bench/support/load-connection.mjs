@@ -2,7 +2,7 @@
 // as they pass. The listener decides whether messages are read; other bodies are skipped without buffering.
 import { connect } from 'node:net'
 import { connect as connectTls } from 'node:tls'
-import { HpackDecoder } from '../../dist/net/hpack/index.js'
+import { HpackDecoder } from '../../src/net/hpack/index.ts'
 
 const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 'latin1')
 const FRAME_HEAD = 9

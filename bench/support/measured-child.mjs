@@ -2,7 +2,7 @@
 // Linux only.
 import { readFileSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { Child } from '../../dist-test/test/support/child.js'
+import { Child } from '../../test/support/child.ts'
 
 const SAMPLE_MS = 20
 const TICKS_PER_SECOND = 100

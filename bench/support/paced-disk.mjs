@@ -4,7 +4,7 @@ import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { waitFor } from '../../dist-test/test/support/wait.js'
+import { waitFor } from '../../test/support/wait.ts'
 
 const run = (program, ...args) => execFileSync(program, args, { encoding: 'utf8' }).trim()
 

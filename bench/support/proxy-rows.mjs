@@ -5,9 +5,9 @@
 // Memory is the part that is not backed by files.
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
-import { Child } from '../../dist-test/test/support/child.js'
-import { freePort } from '../../dist-test/test/support/ports.js'
-import { waitFor } from '../../dist-test/test/support/wait.js'
+import { Child } from '../../test/support/child.ts'
+import { freePort } from '../../test/support/ports.ts'
+import { waitFor } from '../../test/support/wait.ts'
 import { BenchServer, memoryOf } from './bench-server.mjs'
 import { sized } from './brief.mjs'
 import { runLoad } from './grpc-load.mjs'

@@ -2,7 +2,7 @@
 //
 // `target` is the least ratio to etcd that we want.
 // `warmedBy` names the row whose load a group's server gets first; without it that is the first one.
-import { GrpcClient } from '../../dist-test/test/support/grpc-client.js'
+import { GrpcClient } from '../../test/support/grpc-client.ts'
 import { sized } from './brief.mjs'
 import { runLoad } from './grpc-load.mjs'
 import { RawClient } from './raw-client.mjs'

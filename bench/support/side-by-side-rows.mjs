@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { Agent, request } from 'node:http'
 import { finished } from 'node:stream/promises'
 import { WebSocket } from 'ws'
-import { waitFor } from '../../dist-test/test/support/wait.js'
+import { waitFor } from '../../test/support/wait.ts'
 import { LoadConnection, targetOf } from './load-connection.mjs'
 import {
   GRANT,

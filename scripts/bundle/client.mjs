@@ -24,13 +24,13 @@ const HALVES = [
  * esbuild drops the unused exports of a namespace only if it is imported directly from its file, and if each export is
  * accessed by name.
  */
-const PROTO_IMPORT = /import \{ ((?:\w+pb(?:, )?)+) \} from '([./]+)\/proto\/index\.js'/
+const PROTO_IMPORT = /import \{ ((?:\w+pb(?:, )?)+) \} from '([./]+)\/proto\/index\.ts'/
 const DESTRUCTURING = /const \{([^{}]*)\} = (\w+pb)\b(?!\.)/g
 const namesIn = (list) => list.split(/[\s,]+/).filter((name) => name !== '')
 const shakeable = (text) =>
   text
     .replace(PROTO_IMPORT, (_, list, up) =>
-      namesIn(list).map((name) => `import * as ${name} from '${up}/proto/generated/${name}.js'`).join(';'),
+      namesIn(list).map((name) => `import * as ${name} from '${up}/proto/generated/${name}.ts'`).join(';'),
     )
     .replace(DESTRUCTURING, (_, list, from) =>
       namesIn(list).map((name) => `const ${name} = ${from}.${name}`).join(';'),

@@ -12,8 +12,8 @@ import { bundledInputs } from './third-party.mjs'
  * module of src/ that it uses: `instanceof` does not work across its border.
  */
 export const PARTS = new Map([
-  ['./src/tools/cli/backup/newest.js', 'newest'],
-  ['./src/kubernetes/readable.js', 'kubernetes'],
+  ['./src/tools/cli/backup/newest.ts', 'newest'],
+  ['./src/kubernetes/readable.ts', 'kubernetes'],
 ])
 
 /** The store of the witness, with the AWS SDK. It is a script and not one of `PARTS`, since the library loads it too. */
@@ -57,7 +57,7 @@ export async function script(root, { banner = '', define, isLate, plugins = [], 
 const parts = (root) => ({
   name: 'parts',
   setup({ onResolve, onLoad }) {
-    onResolve({ filter: /\/s3\/witness-store\.js$/ }, () => ({ path: WITNESS, namespace: 'witness' }))
+    onResolve({ filter: /\/s3\/witness-store\.ts$/ }, () => ({ path: WITNESS, namespace: 'witness' }))
     onResolve({ filter: /./, namespace: 'witness' }, ({ path }) => ({ path, external: true }))
     onLoad({ filter: /./, namespace: 'witness' }, () => ({ contents: `module.exports = require('./witness.cjs')` }))
     onResolve({ filter: /./ }, (found) => {
@@ -85,7 +85,7 @@ export const fromScripts = (root) => ({
   name: 'from-scripts',
   setup({ onResolve, onLoad }) {
     onResolve({ filter: /^\./ }, (found) => {
-      const [name] = [...SCRIPTS].find(([, entry]) => entry === sourceOf(root, found).replace(/js$/, 'ts')) ?? []
+      const [name] = [...SCRIPTS].find(([, entry]) => entry === sourceOf(root, found)) ?? []
       return name !== undefined && found.kind === 'dynamic-import' ? { path: name, namespace: 'script' } : undefined
     })
     onLoad({ filter: /./, namespace: 'script' }, ({ path: name }) => {
@@ -95,7 +95,7 @@ export const fromScripts = (root) => ({
       return {
         resolveDir: join(root, 'src/tools/launch'),
         contents: `import { fileURLToPath } from 'node:url'
-import { ${load} } from './index.js'
+import { ${load} } from './index.ts'
 export const { ${exports.map(([, list, one]) => list ?? one)} } = ${load}(fileURLToPath(new URL('${name}.cjs', import.meta.url)))`,
       }
     })
@@ -112,7 +112,7 @@ export const commandsApart = (root, targets) => ({
     onResolve({ filter: /^\./ }, (found) => {
       if (found.kind !== 'dynamic-import') return undefined
       const source = sourceOf(root, found)
-      const name = source.replace(/^src\/(tools\/cli\/)?|(\/index)?\.js$/g, '').replaceAll('/', '-')
+      const name = source.replace(/^src\/(tools\/cli\/)?|(\/index)?\.ts$/g, '').replaceAll('/', '-')
       targets.set(`./${source}`, name)
       return { path: `./${name}.js`, external: true }
     }),

@@ -3,6 +3,8 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import ts from 'typescript'
 
+const IMPORT = /from '(\.{1,2}\/[^']+)\.ts'/g
+
 /**
  * Returns `{ file.d.ts: text }` for the files below `directory`.
  * @throws when a declaration cannot be derived from its file alone
@@ -17,8 +19,8 @@ export function typesOf(directory, entry) {
       compilerOptions: { target: ts.ScriptTarget.ES2023, module: ts.ModuleKind.NodeNext, strict: true },
     })
     if (diagnostics.length > 0) throw new Error(`${path}: ${ts.flattenDiagnosticMessageText(diagnostics[0].messageText, ' ')}`)
-    files.set(path.replace(/\.ts$/, '.d.ts'), outputText)
-    for (const [, name] of outputText.matchAll(/from '(\.{1,2}\/[^']+)\.js'/g)) {
+    files.set(path.replace(/\.ts$/, '.d.ts'), outputText.replaceAll(IMPORT, "from '$1.js'"))
+    for (const [, name] of outputText.matchAll(IMPORT)) {
       const next = join(path, '..', `${name}.ts`)
       if (!queue.includes(next)) queue.push(next)
     }

@@ -20,13 +20,19 @@ export async function statusPage(root) {
   }
   const standIns = join(directory, 'node-stand-ins.ts')
   const [page, readable] = await Promise.all([
-    build({ ...options, entryPoints: ['src/api/ui/page.ts', 'src/api/ui/page.css'], external: ['./readable.js'] }),
+    build({ ...options, entryPoints: ['src/api/ui/page.ts', 'src/api/ui/page.css'], plugins: [readableApart] }),
     build({ ...options, entryPoints: ['src/api/ui/readable.ts'], inject: [standIns], plugins: [withoutNode(standIns)] }),
   ])
   const missing = /"(node:[\w/]+)"/.exec(readable.outputFiles[0].text)?.[1]
   if (missing !== undefined) throw new Error(`the status page needs ${missing}, which has no stand-in in ${standIns}`)
   const files = [...page.outputFiles, ...readable.outputFiles].map(({ path, contents }) => [`ui/${basename(path)}`, contents])
   return new Map([...files, ['ui/page.html', readFileSync(join(directory, 'page.html'))], ...manual(join(root, 'docs'))])
+}
+
+/** The page loads the decoder of Kubernetes' objects only when it meets one. */
+const readableApart = {
+  name: 'readable-apart',
+  setup: ({ onResolve }) => onResolve({ filter: /^\.\/readable\.ts$/ }, () => ({ path: './readable.js', external: true })),
 }
 
 /** Replaces the modules of Node.js that the decoder uses. Other imports of them vanish with the unused files that have them. */

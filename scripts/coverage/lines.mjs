@@ -1,7 +1,8 @@
 // Maps the records of record.cjs to lines of src/.
 import { existsSync, readFileSync } from 'node:fs'
+import { stripTypeScriptTypes } from 'node:module'
 import { join, relative, sep } from 'node:path'
-import { decode } from '@jridgewell/sourcemap-codec'
+import { parse } from 'acorn'
 import { root } from '../test/suites.mjs'
 
 /** Length of the end of the function that src/tools/launch/cached-script.ts puts around a script. */
@@ -20,8 +21,8 @@ export class RanLines {
       if (!this.#scripts.has(path)) this.#scripts.set(path, this.#load(path))
       const script = this.#scripts.get(path)
       if (script.points.length === 0) continue
-      // The first range is the whole script.
-      const shift = Math.max(0, ranges[1] - script.length - WRAPPER_END_LENGTH)
+      // The first range is the whole script. Node.js only appends to a source, but a script of the bundle is wrapped.
+      const shift = path.endsWith('.ts') ? 0 : Math.max(0, ranges[1] - script.length - WRAPPER_END_LENGTH)
       const ran = new Uint8Array(ranges[1])
       for (let i = 0; i < ranges.length; i += 3) ran.fill(ranges[i + 2], ranges[i], ranges[i + 1])
       script.points = script.points.filter(({ offset, source, line }) => {
@@ -32,7 +33,7 @@ export class RanLines {
   }
 
   #load(path) {
-    const pointsIn = existsSync(`${path}.positions`) ? bundledPoints : existsSync(`${path}.map`) ? compiledPoints : null
+    const pointsIn = path.endsWith('.ts') ? sourcePoints : existsSync(`${path}.positions`) ? bundledPoints : null
     if (pointsIn === null) return { points: [] }
     const text = readFileSync(path, 'utf8')
     const points = pointsIn(path, text).filter(({ source }) => source.startsWith('src/'))
@@ -43,26 +44,24 @@ export class RanLines {
 
 /** Returns the numbers of the lines with code in a file of src/, ascending. */
 export function codeLines(source) {
-  const path = join(root, source.replace(/^src/, 'dist').replace(/ts$/, 'js'))
-  if (!existsSync(path)) return []
-  return [...new Set(compiledPoints(path, readFileSync(path, 'utf8')).map(({ line }) => line))].sort((a, b) => a - b)
+  const path = join(root, source)
+  return [...new Set(sourcePoints(path, readFileSync(path, 'utf8')).map(({ line }) => line))]
 }
 
 /**
- * Returns the names and keywords of a file of dist/, each with its offset there and its line in the source. That leaves
- * out types, comments and lone brackets. Imports and bare literals go too, because the bundler drops or joins them.
+ * Returns the names and keywords of a source, each with its offset and its line. That leaves out types, comments and
+ * lone brackets. Imports and bare literals go too, because the bundler drops or joins them.
  */
-function compiledPoints(path, text) {
-  const { mappings, sources } = JSON.parse(readFileSync(`${path}.map`, 'utf8'))
-  const source = relative(root, join(path, '..', sources[0])).replaceAll(sep, '/')
-  const [lines, starts] = [text.split('\n'), lineStarts(text)]
-  return decode(mappings).flatMap((segments, i) =>
-    /^(import |export [{*])/.test(lines[i])
-      ? []
-      : segments
-          .filter(([column, , line]) => line !== undefined && /[A-Za-z_$#]/.test(lines[i][column] ?? ''))
-          .map(([column, , line]) => ({ offset: starts[i] + column, source, line: line + 1 })),
-  )
+function sourcePoints(path, text) {
+  const source = relative(root, path).replaceAll(sep, '/')
+  const tokens = []
+  const options = { ecmaVersion: 'latest', sourceType: 'module', locations: true, onToken: tokens }
+  const { body } = parse(stripTypeScriptTypes(text), options)
+  const links = body.filter(({ type, declaration }) => /^(Import|Export)/.test(type) && !declaration)
+  return tokens
+    .filter(({ type }) => type.keyword !== undefined || type.label === 'name' || type.label === 'privateId')
+    .filter((token) => !links.some(({ start, end }) => start <= token.start && token.start < end))
+    .map(({ start, loc }) => ({ offset: start, source, line: loc.start.line }))
 }
 
 /** Returns the rows of a bundled file's table. src/tools/launch/source-names.ts has its format. */

@@ -22,7 +22,7 @@ const WRITE_TIMEOUT_MS = 30000
 /** Marks NODE_DISABLE_COMPILE_CACHE as set here, and not by a test. */
 const OURS = 'coverage'
 /** Programs that start no test. A nested coverage command needs its processes for itself. */
-const TOOLS = /[\\/](node_modules[\\/](typescript|eslint|prettier|knip|\.bin)|scripts[\\/](build|bundle|coverage)\.mjs)/
+const TOOLS = /[\\/](node_modules[\\/](typescript|eslint|prettier|knip|\.bin)|scripts[\\/](types|bundle|coverage)\.mjs)/
 const PROGRAM = /[\\/](bin[\\/]quorate|bundle[\\/]main)\.js$/
 
 const program = process.argv[1] || ''
@@ -89,7 +89,7 @@ function record() {
 
 function compact({ url, functions }) {
   const path = url.startsWith('file:') ? fileURLToPath(url) : url
-  if (!['dist', 'bundle'].some((directory) => path.startsWith(join(root, directory) + sep))) return []
+  if (!['src', 'bundle'].some((directory) => path.startsWith(join(root, directory) + sep))) return []
   const ranges = functions.flatMap((each) => each.ranges)
   return [[path, ranges.flatMap(({ startOffset, endOffset, count }) => [startOffset, endOffset, Math.sign(count)])]]
 }

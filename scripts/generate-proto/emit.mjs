@@ -35,11 +35,11 @@ function emitImports(model, body) {
   const values = list(['EMPTY_BYTES', 'NO_CLUSTER', 'NO_INDEX', 'NO_LEASE', 'NO_MEMBER', 'NO_TERM'])
   const runtime = list(['DEPTH_MARGIN', 'DEPTH_MAX', 'Reader', 'scratch'])
   const lines = []
-  if (types !== '') lines.push(`import type { ${types} } from '../../base/index.js'`)
-  if (values !== '') lines.push(`import { ${values} } from '../../base/index.js'`)
-  lines.push(`import { ${runtime}, type WireCodec, type Writer } from '../wire.js'`)
+  if (types !== '') lines.push(`import type { ${types} } from '../../base/index.ts'`)
+  if (values !== '') lines.push(`import { ${values} } from '../../base/index.ts'`)
+  lines.push(`import { ${runtime}, type WireCodec, type Writer } from '../wire.ts'`)
   const lists = list(['addPeerItem', 'addToSet', 'decodedBytesOf']) + (uses('ItemTally') ? ', type ItemTally' : '')
-  if (lists !== '') lines.push(`import { ${lists} } from '../request-lists.js'`)
+  if (lists !== '') lines.push(`import { ${lists} } from '../request-lists.ts'`)
   const used = [
     ...model.messages.flatMap(({ fields }) =>
       fields.filter(({ kind }) => kind === 'message').map((field) => field.package),
@@ -49,7 +49,7 @@ function emitImports(model, body) {
     ),
   ]
   const others = [...new Set(used)].filter((name) => name !== model.file).sort()
-  return [...lines, ...others.map((name) => `import * as ${name} from './${name}.js'`)]
+  return [...lines, ...others.map((name) => `import * as ${name} from './${name}.ts'`)]
 }
 
 function emitComment(comment, indent = '') {

@@ -1,8 +1,9 @@
 // The mutants that begin in a line which has changed since a commit.
 import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
+import { join } from 'node:path'
 import { root } from '../test/suites.mjs'
-import { compiledPath, isMutable, mutantsOf } from './sites.mjs'
+import { isMutable, mutantsOf } from './sites.mjs'
 
 const git = (...args) => execFileSync('git', args, { cwd: root, encoding: 'utf8', maxBuffer: Infinity, stdio: 'pipe' })
 
@@ -22,7 +23,7 @@ export function changedMutants(base, paths) {
   }
   return [...ranges.keys()]
     .filter((source) => paths.some((path) => `${source}/`.startsWith(path.replace(/\/?$/, '/'))))
-    .filter((source) => isMutable(source) && existsSync(`${compiledPath(source)}.map`))
+    .filter((source) => isMutable(source) && existsSync(join(root, source)))
     .sort()
     .flatMap(mutantsOf)
     .filter(({ source, line }) => ranges.get(source).some(([lo, hi]) => lo <= line && line < hi))

@@ -1,4 +1,4 @@
-// Plants mutants in a copy of the build. A loader hook would do without the copy, but then every `import()` of a server
+// Plants mutants in a copy of the sources. A loader hook would do without the copy, but then every `import()` of a server
 // waits for the hook's thread, in real time, and a seed no longer repeats its run.
 import { appendFileSync, cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -7,13 +7,11 @@ import { root } from '../test/suites.mjs'
 import { referenceRoot } from '../tools.mjs'
 import { mutatedText } from './sites.mjs'
 
-/** Returns the root of a copy of the build that lasts as long as this process. */
-export function copyBuild() {
+/** Returns the root of a copy of the sources that lasts as long as this process. */
+export function copySources() {
   const copy = mkdtempSync(join(tmpdir(), 'quorate-mutant-'))
   process.on('exit', () => rmSync(copy, { recursive: true, force: true }))
-  const filter = (path) => !/\.(?:map|d\.ts)$/.test(path)
-  for (const name of ['package.json', 'dist', 'dist-test/test'])
-    cpSync(join(root, name), join(copy, name), { recursive: true, filter })
+  for (const name of ['package.json', 'src', 'test']) cpSync(join(root, name), join(copy, name), { recursive: true })
   symlinkSync(join(root, 'node_modules'), join(copy, 'node_modules'), 'junction')
   return copy
 }
@@ -28,13 +26,13 @@ export function plant(mutants, copy) {
 
 /** Returns a copy in which test files run, with the mutants and switch.mjs. Its program is not bundled. */
 export function plantForTests(mutants) {
-  const copy = copyBuild()
-  for (const name of ['README.md', 'bin', 'deploy', 'docs', 'proto', 'scripts', 'src', 'test'])
+  const copy = copySources()
+  for (const name of ['README.md', 'bin', 'deploy', 'docs', 'proto', 'scripts'])
     cpSync(join(root, name), join(copy, name), { recursive: true })
   // Without it, tests that need a real etcd are skipped, and their mutants survive.
   symlinkSync(referenceRoot, join(copy, '.reference'), 'junction')
   mkdirSync(join(copy, 'bundle'))
-  writeFileSync(join(copy, 'bundle/main.js'), "import '../dist/main.js'\n")
+  writeFileSync(join(copy, 'bundle/main.js'), "import '../src/main.ts'\n")
   plant(mutants, copy)
   const line = `\nimport ${JSON.stringify(new URL('switch.mjs', import.meta.url))}\n`
   for (const path of new Set(mutants.map(({ path }) => path))) appendFileSync(join(copy, relative(root, path)), line)

@@ -1,10 +1,10 @@
-// Finds the one-line mutants of compiled files, and applies one. A mutant's name is its kind and its place in the
+// Finds the one-line mutants of source files, and applies one. A mutant's name is its kind and its place in the
 // source, such as `flip:src/core/raft/log.ts:41:9`.
 //
 // Logging, metrics, assertions and constructors get no mutants.
 import { existsSync, readFileSync, readdirSync } from 'node:fs'
+import { stripTypeScriptTypes } from 'node:module'
 import { join, sep } from 'node:path'
-import { decode } from '@jridgewell/sourcemap-codec'
 import { parse } from 'acorn'
 import { root } from '../test/suites.mjs'
 
@@ -14,7 +14,8 @@ const REPORTS =
   /^(?:[\w#.?]*(?:logger|metrics|eventHistory|durations|observer)\b|[\w#.?]*\.(?:inc|observe)\(|invariant\(|poison\?|super\()/i
 const WITH_CONDITION = ['IfStatement', 'ConditionalExpression', 'WhileStatement', 'DoWhileStatement']
 
-export const compiledPath = (source) => join(root, source.replace(/^src/, 'dist').replace(/ts$/, 'js'))
+/** Returns the code as Node.js runs it. Blanks replace the types, so all positions are those of the source. */
+const codeAt = (path) => stripTypeScriptTypes(readFileSync(path, 'utf8'))
 
 export const isMutable = (source) => source.endsWith('.ts') && !/\.test\.ts$|metrics|\/generated\//.test(source)
 
@@ -26,17 +27,14 @@ export const sources = () =>
     .filter(isMutable)
     .sort()
 
-/** Returns the mutants of a file, each with its name and its range in the compiled text. */
+/** Returns the mutants of a file, each with its name and its range in the text. */
 export function mutantsOf(source) {
-  const path = compiledPath(source)
-  const text = readFileSync(path, 'utf8')
-  const lines = decode(JSON.parse(readFileSync(`${path}.map`, 'utf8')).mappings)
+  const path = join(root, source)
+  const text = codeAt(path)
   const found = new Map()
   const add = (kind, { start, end, loc }) => {
-    const segment = lines[loc.start.line - 1]?.findLast(([column]) => column <= loc.start.column)
-    if (segment === undefined) return
-    const line = segment[2] + 1
-    const name = `${kind}:${source}:${line}:${segment[3] + 1}`
+    const { line, column } = loc.start
+    const name = `${kind}:${source}:${line}:${column + 1}`
     if (!found.has(name)) found.set(name, { name, kind, source, line, path, start, end, code: text.slice(start, end) })
   }
   const onlyReports = (node) =>
@@ -59,11 +57,11 @@ export function mutantsOf(source) {
 /** Returns undefined if there is no such mutant. */
 export function findMutant(name) {
   const source = name.split(':')[1] ?? ''
-  if (!source.endsWith('.ts') || !existsSync(compiledPath(source))) return undefined
+  if (!source.endsWith('.ts') || !existsSync(join(root, source))) return undefined
   return mutantsOf(source).find((each) => each.name === name)
 }
 
-/** Returns a compiled file with its mutants. Each acts while `globalThis.isMutated(id)` returns true. */
+/** Returns a file's code with its mutants. Each acts while `globalThis.isMutated(id)` returns true. */
 export function mutatedText(path, mutants) {
   // Insertions, because one mutant may lie within another.
   const insertions = mutants.flatMap(({ id, kind, start, end }) => {
@@ -76,5 +74,5 @@ export function mutatedText(path, mutants) {
   })
   return insertions
     .sort((a, b) => b.at - a.at || a.other - b.other)
-    .reduce((whole, { at, text }) => whole.slice(0, at) + text + whole.slice(at), readFileSync(path, 'utf8'))
+    .reduce((whole, { at, text }) => whole.slice(0, at) + text + whole.slice(at), codeAt(path))
 }

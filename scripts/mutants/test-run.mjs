@@ -1,4 +1,4 @@
-// Runs one test file in a copy of the build. Its time is the CPU time of its processes, plus the time in which all of
+// Runs one test file in a copy of the sources. Its time is the CPU time of its processes, plus the time in which all of
 // them sleep. Waiting for a processor does not count, so a loaded machine changes no verdict. Only Linux tells these
 // times; elsewhere real time counts.
 import { spawn } from 'node:child_process'
@@ -21,7 +21,8 @@ export async function runTest(copy, file, { id, secondsMax, passedMax = Infinity
   const directory = mkdtempSync(join(copy, 't'))
   const marks = `${directory}.reached`
   writeFileSync(marks, '')
-  const env = { ...process.env, ...file.env, TMPDIR: directory, MUTANT: id, MUTANTS_REACHED: marks }
+  const NODE_COMPILE_CACHE = join(copy, '.cache')
+  const env = { ...process.env, ...file.env, NODE_COMPILE_CACHE, TMPDIR: directory, MUTANT: id, MUTANTS_REACHED: marks }
   const child = spawn(process.execPath, [...FLAGS, file.name], {
     cwd: copy,
     env: { ...env, TAP_BAIL: '1', TAP_TIMEOUT: '86400', TEST_EXECUTABLE: undefined, NODE_EXTRA_CA_CERTS: undefined },

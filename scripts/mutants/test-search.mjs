@@ -2,7 +2,7 @@
 //
 // Every run tells what its file costs and which of all mutants it reaches. Later mutants thus skip the files that miss
 // their line, and take the cheapest of the others. Rejected: measuring all files first, which takes as long as the gate.
-import { testsNear } from './nearness.mjs'
+import { testsNear } from '../test/nearness.mjs'
 import { runTest } from './test-run.mjs'
 
 /** Share of a mutant's budget for one file, and for its directory before other files get their turn. */

@@ -1,4 +1,4 @@
-// Runs seeds on a build with planted mutants, as its parent asks: trial.mjs BUILD [MUTANT_THAT_ACTS_WHILE_LOADING].
+// Runs seeds on a copy with planted mutants, as its parent asks: trial.mjs COPY [MUTANT_THAT_ACTS_WHILE_LOADING].
 import { pathToFileURL } from 'node:url'
 import { Worker } from 'node:worker_threads'
 import { switchOn } from './plant.mjs'
@@ -17,7 +17,7 @@ const watchdog = new Worker(
 
 const [copy, ...early] = process.argv.slice(2)
 const loaded = switchOn(early.map(Number))
-const { simulate } = await import(pathToFileURL(`${copy}/dist-test/test/sim/server/simulate.js`))
+const { simulate } = await import(pathToFileURL(`${copy}/test/sim/server/simulate.ts`))
 const seconds = () => (process.cpuUsage().user + process.cpuUsage().system) / 1e6
 
 process.on('disconnect', () => process.exit(0))

@@ -3,7 +3,8 @@ import { join } from 'node:path'
 import { root } from './suites.mjs'
 import { ARCHITECTURES } from '../executable/inputs.mjs'
 
-export const build = () => mustRun('build failed', 'scripts/build.mjs')
+export const checkTypes = () => mustRun('the types have errors', 'scripts/types.mjs')
+export const bundle = () => mustRun('the bundle was not built', 'scripts/bundle.mjs')
 
 /** Reports whether there is an executable for this platform. */
 export function hasExecutable() {
@@ -13,7 +14,7 @@ export function hasExecutable() {
 
 /** Builds the executable from the bundle, and returns its path. */
 export function buildExecutable() {
-  const path = join(root, 'dist-test/executable/quorate')
+  const path = join(root, '.cache/executable/quorate')
   mustRun('the executable was not built; --package runs the tests without it', 'scripts/test/executable.mjs', path)
   return path
 }

@@ -1,7 +1,8 @@
 // The changes since `main`, and the tests that are nearest to a file.
 import { spawnSync } from 'node:child_process'
-import { existsSync, readFileSync } from 'node:fs'
-import { dirname, join, relative, sep } from 'node:path'
+import { existsSync } from 'node:fs'
+import { dirname, relative, sep } from 'node:path'
+import { textOf } from './imports.mjs'
 import { isInGate, isQuick, root } from './suites.mjs'
 
 /** Returns the paths changed since this branch left `main`, or on `main` since its upstream, without deleted files. */
@@ -22,7 +23,7 @@ export function concernedTests(files, changed) {
 
 /** Returns the test files whose path contains `word`. If there is none and `word` is a path, returns the nearest. */
 export function testsNamed(files, word) {
-  const containing = (text) => files.filter(({ name, source }) => name.includes(text) || source.includes(text))
+  const containing = (text) => files.filter(({ name }) => name.includes(text))
   if (containing(word).length > 0 || !existsSync(word)) return containing(word)
   const path = relative(root, word).replaceAll(sep, '/')
   return containing(path).length > 0 ? containing(path) : nearestTests(files, path)
@@ -30,11 +31,11 @@ export function testsNamed(files, word) {
 
 /** Returns the commands to run after `concernedTests`: all quick tests, and CI's tests of the same subjects. */
 export function widerCommands(files, changed) {
-  const slower = files.filter((file) => isInGate(file) && !isQuick(file) && !changed.includes(file.source))
+  const slower = files.filter((file) => isInGate(file) && !isQuick(file) && !changed.includes(file.name))
   const directories = changed.filter((path) => isCode(path) && !isTest(path)).flatMap((path) => path.split('/'))
   const suites = [...new Set(slower.map(({ suite }) => suite))].filter((suite) => directories.includes(suite))
   const others = changed.filter((path) => !isCode(path))
-  const readers = slower.filter((file) => others.some((path) => mentions(file, path))).map(({ source }) => source)
+  const readers = slower.filter((file) => others.some((path) => mentions(file, path))).map(({ name }) => name)
   return [
     'npm test',
     ...(suites.length > 0 ? [`node scripts/test.mjs --suite ${suites.join()}`] : []),
@@ -47,18 +48,18 @@ export function widerCommands(files, changed) {
  * of its directory, or else the smoke test, and a page also those of the suite `docs`.
  */
 function nearestTests(files, path) {
-  if (isTest(path)) return files.filter(({ source }) => source === path)
+  if (isTest(path)) return files.filter(({ name }) => name === path)
   const quick = files.filter(isQuick)
   if (!isCode(path))
     return quick.filter((file) => (path.endsWith('.md') && file.suite === 'docs') || mentions(file, path))
-  const neighbours = quick.filter(({ source }) => dirname(source) === dirname(path))
+  const neighbours = quick.filter(({ name }) => dirname(name) === dirname(path))
   const usual = neighbours.length > 0 ? neighbours : quick.filter(({ suite }) => suite === 'smoke')
   return quick.filter((file) => usual.includes(file) || mentions(file, path))
 }
 
 const isCode = (path) => path.endsWith('.ts')
 const isTest = (path) => path.endsWith('.test.ts')
-const mentions = ({ source }, path) => readFileSync(join(root, source), 'utf8').includes(path)
+const mentions = ({ name }, path) => textOf(name).includes(path)
 
 /** Returns git's output, or undefined if it fails. */
 function git(...args) {

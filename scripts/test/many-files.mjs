@@ -1,9 +1,9 @@
 // Child process that runs test files one after the other, because starting a process takes longer than a small file's
 // tests. Each file has its own tap instance, so that results stay separate. `run-files.mjs` sends the paths.
-import { register } from 'node:module'
+import { registerHooks } from 'node:module'
 import { pathToFileURL } from 'node:url'
 import processTap, { Test } from 'tap'
-import '../../dist-test/test/support/unit/poison.js'
+import '../../test/support/unit/poison.ts'
 
 /** Time limit for a file to close its resources. */
 const CLOSING_MS = 10_000
@@ -15,7 +15,13 @@ export const currentTest = () => current
 
 // Disable its timeout: it would end the process, though it has no tests.
 processTap.setTimeout(0)
-register('./own-tap.mjs', import.meta.url)
+// `import t from 'tap'` gives each test file the tap of that file.
+registerHooks({
+  resolve: (specifier, context, nextResolve) =>
+    specifier === 'tap' && context.parentURL?.endsWith('.test.ts')
+      ? { url: new URL(`current-tap.mjs?${context.parentURL}`, import.meta.url).href, shortCircuit: true }
+      : nextResolve(specifier, context),
+})
 process.on('message', async ({ path, timeoutMs }) => process.send(await runFile(path, timeoutMs)))
 process.on('disconnect', () => process.exit(0))
 

@@ -1,11 +1,11 @@
-// Runs compiled test files, each in a process of its own or, for `isShared`, with others in one (many-files.mjs).
+// Runs test files, each in a process of its own or, for `isShared`, with others in one (many-files.mjs).
 import { fork, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { constants, getPriority, setPriority } from 'node:os'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { readTap } from '../tap-results.mjs'
 import { cpuSecondsOf, cpuSecondsOfEnded } from './cpu.mjs'
-import { withSourcePositions } from './source-positions.mjs'
 import { root } from './suites.mjs'
 
 /** Ends a file that hangs. No test comes near it, even on a slow machine. */
@@ -21,6 +21,8 @@ const pathOf = (name) => fileURLToPath(new URL(name, import.meta.url))
 const PRELOADS = ['no-async-hooks.cjs', 'quick-start.cjs'].flatMap((name) => ['--require', pathOf(name)])
 /** Other files keep all processors busy, so threads that help the collector would only add work. */
 const NODE_FLAGS = ['--single-threaded-gc', ...PRELOADS]
+/** Without it, each process would strip the types of its modules again, which triples the time to load them. */
+export const NODE_COMPILE_CACHE = join(root, '.cache/compiled')
 const MANY_FILES = pathOf('many-files.mjs')
 
 /** Children with a low priority; undefined after `endBackground`. */
@@ -68,7 +70,7 @@ export class Runner {
     const { NODE_EXTRA_CA_CERTS: TEST_EXTRA_CA_CERTS, ...inherited } = process.env
     this.#options = {
       cwd: root,
-      env: { TAP_TIMEOUT: String(timeoutMs / 1000), TEST_EXTRA_CA_CERTS, ...inherited, ...env },
+      env: { TAP_TIMEOUT: String(timeoutMs / 1000), TEST_EXTRA_CA_CERTS, NODE_COMPILE_CACHE, ...inherited, ...env },
     }
     this.#timeoutMs = timeoutMs
   }
@@ -83,8 +85,7 @@ export class Runner {
     // A failure may be caused by state that earlier files left behind.
     if (counts.failed > 0) await this.close()
     const seconds = (performance.now() - started) / 1000
-    const shown = counts.failed > 0 ? withSourcePositions(output) : output
-    return { file, counts, output: shown, skipped: results.skipped, seconds, cpuSeconds }
+    return { file, counts, output, skipped: results.skipped, seconds, cpuSeconds }
   }
 
   /** Resolves once the shared process has exited. */

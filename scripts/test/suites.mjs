@@ -1,6 +1,6 @@
 // Lists the test files, each with what its opening comment declares (docs/internals/testing.md):
 //
-//   // Runs: nightly, alone
+//   // Runs: release, alone
 //   // Needs: etcd 3.7, go
 import { existsSync, readFileSync, readdirSync } from 'node:fs'
 import { dirname, join, sep } from 'node:path'
@@ -10,34 +10,33 @@ import { missingTool } from '../tools.mjs'
 export const root = join(dirname(fileURLToPath(import.meta.url)), '../..')
 
 /** Each stage also runs the files of those before it. */
-const STAGES = ['quick', 'gate', 'nightly']
-const MARKS = [...STAGES, 'alone', 'long', 'computing', 'own process']
+const STAGES = ['quick', 'gate', 'release']
+const MARKS = [...STAGES, 'alone', 'long', 'computing', 'own process', 'bundle']
 
 /** Directories of test/ whose subdirectories are suites. */
 const GROUPS = ['compat', 'ecosystem', 'integration', 'stress']
 
 /**
- * Lists the compiled test files. `name` is the path in the repository, and `source` that of the TypeScript file. `suite`
- * is `unit` or a directory below test/, `group` is the directory of test/, and `inSuite` is the path from the suite on.
+ * Lists the test files. `name` is the path in the repository. `suite` is `unit` or a directory below test/, `group` is
+ * the directory of test/, and `inSuite` is the path from the suite on.
  */
 export const testFiles = () =>
-  [...filesIn('dist'), ...filesIn(join('dist-test', 'test'))].map((name) => {
+  ['src', 'test'].flatMap(filesIn).map((name) => {
     const parts = name.split('/')
-    const isUnit = parts[0] === 'dist'
-    const group = isUnit ? 'unit' : parts[2]
-    const rest = parts.slice(isUnit ? 1 : GROUPS.includes(group) ? 3 : 2)
-    const source = [...(isUnit ? ['src'] : []), ...parts.slice(1)].join('/').replace(/\.js$/, '.ts')
-    const { marks, needs } = declaredBy(source)
-    const usualStage = isUnit ? 'quick' : group === 'stress' ? 'nightly' : 'gate'
+    const isUnit = parts[0] === 'src'
+    const group = isUnit ? 'unit' : parts[1]
+    const rest = parts.slice(GROUPS.includes(group) ? 2 : 1)
+    const { marks, needs } = declaredBy(name)
+    const usualStage = isUnit ? 'quick' : group === 'stress' ? 'release' : 'gate'
     const stage = STAGES.find((each) => marks.includes(each)) ?? usualStage
     const suite = isUnit ? 'unit' : rest[0]
-    return { name, source, path: join(root, name), group, suite, inSuite: rest.join('/'), stage, marks, needs }
+    return { name, path: join(root, name), group, suite, inSuite: rest.join('/'), stage, marks, needs }
   })
 
 function filesIn(directory) {
   if (!existsSync(join(root, directory))) return []
   return readdirSync(join(root, directory), { recursive: true })
-    .filter((name) => name.endsWith('.test.js'))
+    .filter((name) => name.endsWith('.test.ts'))
     .sort()
     .map((name) => join(directory, name).replaceAll(sep, '/'))
 }
@@ -55,8 +54,10 @@ export const isAlone = ({ marks }) => marks.includes('alone')
 export const isComputing = ({ marks }) => marks.includes('computing')
 const isLong = ({ marks }) => marks.includes('long')
 export const isShared = ({ suite, marks }) => suite === 'unit' && !marks.includes('own process')
+/** Unit tests and simulations run the sources, unless they say otherwise. */
+export const needsBundle = (file) => file.marks.includes('bundle') || (file.suite !== 'unit' && !isComputing(file))
 export const isQuick = ({ stage }) => stage === 'quick'
-export const isInGate = ({ stage }) => stage !== 'nightly'
+export const isInGate = ({ stage }) => stage !== 'release'
 
 function batchOf(file) {
   const parts = file.inSuite.split('/')

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { assertAscending, invariant, InvariantViolation } from './assert.js'
+import { assertAscending, invariant, InvariantViolation } from './assert.ts'
 
 const textOf = (fail: () => void): string => {
   try {

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { BatchedWriter, WRITE_BATCH_BYTES, writeBatched } from './batched-writer.js'
-import { seededRandom } from '#support/base.js'
+import { BatchedWriter, WRITE_BATCH_BYTES, writeBatched } from './batched-writer.ts'
+import { seededRandom } from '#support/base.ts'
 
 const nextIteration = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 

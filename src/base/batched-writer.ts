@@ -1,7 +1,7 @@
 // Writes a stream of small pieces to a file in large writes. Awaiting a write for each piece costs an event-loop
 // iteration each, which on a busy machine takes milliseconds.
 
-import { poison } from './poison.js'
+import { poison } from './poison.ts'
 
 /** Size of one write. A writer holds two batches: one is written while the other is filled. */
 export const WRITE_BATCH_BYTES = 1024 * 1024

@@ -2,7 +2,7 @@
 // live long enough to be sent. Each collection visits the whole key index; in a large store that is a third of the
 // processor time of a large range request.
 
-import { poison } from './poison.js'
+import { poison } from './poison.ts'
 
 export const BLOCK_BYTES = 128 * 1024
 /** Sent blocks that are kept for the next response: 16 MiB, outside the memory budget. Further ones are freed. */

@@ -1,6 +1,6 @@
 // Byte strings and the in-memory form of keys.
 
-import type { Brand } from './brand.js'
+import type { Brand } from './brand.ts'
 
 export const EMPTY_BYTES = new Uint8Array(0)
 

@@ -1,7 +1,7 @@
 import { crc32c } from '@node-rs/crc32'
 import t from 'tap'
-import { combineCrc } from './crc-combine.js'
-import { seededRandom } from '#support/base.js'
+import { combineCrc } from './crc-combine.ts'
+import { seededRandom } from '#support/base.ts'
 
 t.test('equals the CRC of the joined bytes, for each byte of the length', async (t) => {
   const random = seededRandom()

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { formatDuration, formatMs } from './duration.js'
+import { formatDuration, formatMs } from './duration.ts'
 
 t.test('prints durations like Go', async (t) => {
   const cases: [number, string][] = [

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { ZERO_BYTES, decodeStrictly, decodeTextFile, linesOf } from './file-text.js'
+import { seededRandom } from '#support/base.ts'
+import { ZERO_BYTES, decodeStrictly, decodeTextFile, linesOf } from './file-text.ts'
 
 const TEXT = 'näme: 𐍈 €\n'
 const wide = (text: string): Buffer => Buffer.from(text, 'utf16le')

@@ -1,7 +1,7 @@
 // Decodes a text file as editors and shells save it. The byte order mark picks the encoding, and a file without one is
 // UTF-8. Nothing is guessed, since a wrong guess would give a wrong password or key.
 
-import { type ParseResult, parseFailure, parseSuccess } from './parsed.js'
+import { type ParseResult, parseFailure, parseSuccess } from './parsed.ts'
 
 /** Cause for a text with a zero. UTF-16 without a mark is mostly valid UTF-8, with a zero beside each letter. */
 export const ZERO_BYTES = 'has zero bytes: it is binary, UTF-32, or UTF-16 without a byte order mark; save it as UTF-8'

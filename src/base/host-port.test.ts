@@ -1,7 +1,7 @@
 import { isIP } from 'node:net'
 import t from 'tap'
-import { ipBytes, networkContains, parseNetwork, sameIp } from './host-port.js'
-import { seededRandom } from '#support/base.js'
+import { ipBytes, networkContains, parseNetwork, sameIp } from './host-port.ts'
+import { seededRandom } from '#support/base.ts'
 
 t.test('compares addresses by their bytes', async (t) => {
   for (const [a, b, same] of [

@@ -1,7 +1,7 @@
 // IP addresses, networks and `host:port`, by the rules of Go's package net. Errors about `host:port` have Go's texts.
 // Node.js differs: `net.isIP` accepts a zone, and in a `net.BlockList`, ::/0 contains IPv4 addresses.
 
-import { type ParseResult, parseFailure, parseSuccess } from './parsed.js'
+import { type ParseResult, parseFailure, parseSuccess } from './parsed.ts'
 
 /** Go's net.SplitHostPort. */
 export const splitHostPort = (host: string): ParseResult<{ readonly hostname: string; readonly port: string }> => {

@@ -1,7 +1,7 @@
 // Identifiers are opaque 64-bit values (bigint): compared and printed, never added to.
 // Counters are numbers, guarded by the codecs to stay within 2^53-1.
 
-import type { Brand } from './brand.js'
+import type { Brand } from './brand.ts'
 
 /** u64; 0 means "no member". */
 export type MemberId = Brand<bigint, 'MemberId'>

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { areTexts, isHexId, parseFields } from './json-fields.js'
+import { areTexts, isHexId, parseFields } from './json-fields.ts'
 
 t.test('only the whole JSON of an object has fields', async (t) => {
   const json = '{"id":"a1","urls":["x"]}'

@@ -1,8 +1,8 @@
 import t from 'tap'
-import type { Key } from './bytes.js'
-import { PREFIX_LEVEL_BYTES_MAX, OPEN_END, prefixAtDepth, prefixEnd, prefixEndBytes } from './key-prefix.js'
-import { seededRandom } from '#support/base.js'
-import { TopList } from './top-list.js'
+import type { Key } from './bytes.ts'
+import { PREFIX_LEVEL_BYTES_MAX, OPEN_END, prefixAtDepth, prefixEnd, prefixEndBytes } from './key-prefix.ts'
+import { seededRandom } from '#support/base.ts'
+import { TopList } from './top-list.ts'
 
 t.test('a key has a prefix exactly if it lies before the end of that prefix', async (t) => {
   const random = seededRandom()

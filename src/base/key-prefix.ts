@@ -3,7 +3,7 @@
 //
 //   /registry/pods/a    has the levels /registry/ and /registry/pods/
 
-import { type Key, bytesOfKey, keyOf } from './bytes.js'
+import { type Key, bytesOfKey, keyOf } from './bytes.ts'
 
 /** End of a range without an upper bound. It sorts after every key, since a key's characters are at most 0xff. */
 export const OPEN_END = '\u0100' as Key

@@ -1,6 +1,6 @@
 // Encodes any key as printable ASCII that needs no escapes in JSON. All other bytes, `"`, `\` and `%` become `%XX`.
 
-import { type Key, keyOf } from './bytes.js'
+import { type Key, keyOf } from './bytes.ts'
 
 const SPECIAL = /[^ !#$&-[\]-~]/
 const SPECIALS = new RegExp(SPECIAL, 'g')

@@ -1,6 +1,6 @@
 // Bytes in memory that its owner uses again as soon as the call returns (docs/internals/runtime.md, "Lent memory").
 
-import { bufferOf } from './bytes.js'
+import { bufferOf } from './bytes.ts'
 
 /**
  * Bytes that are valid only during the call that receives them. Every Uint8Array can be lent, but not the other way

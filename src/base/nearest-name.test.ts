@@ -1,5 +1,5 @@
 import t from 'tap'
-import { nearestName } from './nearest-name.js'
+import { nearestName } from './nearest-name.ts'
 
 t.test('finds the intended name, or none', async (t) => {
   const names = ['dataDir', 'walDir', 'listenClientUrls', 'listenPeerUrls', 'maxWals', 'name']

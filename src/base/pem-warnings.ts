@@ -1,6 +1,6 @@
 // Logs what an operator should know about a PEM file that a server or proxy has read.
 
-import { type Pem, decodePem } from './pem.js'
+import { type Pem, decodePem } from './pem.ts'
 
 interface Warner {
   warn(message: string, fields: Readonly<Record<string, unknown>>): void

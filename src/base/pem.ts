@@ -1,7 +1,7 @@
 // Parses PEM (RFC 7468), accepting and skipping the same blocks as Go's encoding/pem. OpenSSL has different rules, so
 // it is never given the original file, only blocks that `encodePem` has encoded again.
 
-import { ZERO_BYTES, decodeTextFile } from './file-text.js'
+import { ZERO_BYTES, decodeTextFile } from './file-text.ts'
 
 export interface PemBlock {
   readonly type: string

@@ -1,6 +1,6 @@
 import t from 'tap'
-import '#support/poison.js'
-import { BatchedWriter, BlockPool } from './index.js'
+import '#support/poison.ts'
+import { BatchedWriter, BlockPool } from './index.ts'
 
 t.test('a block is overwritten when it is released', async (t) => {
   const block = new BlockPool().lend(100).fill(1)

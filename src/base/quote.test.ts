@@ -1,5 +1,5 @@
 import t from 'tap'
-import { quote } from './quote.js'
+import { quote } from './quote.ts'
 
 t.test('quotes text like Go', async (t) => {
   t.equal(quote('a"b\\\n\x01é\u200b\u{10ffff}'), '"a\\"b\\\\\\n\\x01é\\u200b\\U0010ffff"')

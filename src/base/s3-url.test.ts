@@ -1,6 +1,6 @@
 import t from 'tap'
-import { parseS3Url } from './s3-url.js'
-import { seededRandom, seedsToRun } from '#support/base.js'
+import { parseS3Url } from './s3-url.ts'
+import { seededRandom, seedsToRun } from '#support/base.ts'
 
 void t.test('a URL is accepted if its bucket is a name, and no part of its prefix is empty', async (t) => {
   const pieces = ['/', '/', 'a', 'b.c-d', ' ', '@', '\n']

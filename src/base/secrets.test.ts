@@ -1,7 +1,7 @@
 import t from 'tap'
-import { shownArguments, withoutSecrets } from './secrets.js'
-import { parseUrl } from './url.js'
-import { seededRandom } from '#support/base.js'
+import { shownArguments, withoutSecrets } from './secrets.ts'
+import { parseUrl } from './url.ts'
+import { seededRandom } from '#support/base.ts'
 
 t.test('hides the credentials of URLs, and nothing else', async (t) => {
   for (const [text, shown = text] of [

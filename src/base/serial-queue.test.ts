@@ -1,6 +1,6 @@
 import t from 'tap'
-import { rejects } from '#support/match.js'
-import { SerialQueue } from './serial-queue.js'
+import { rejects } from '#support/match.ts'
+import { SerialQueue } from './serial-queue.ts'
 
 t.test('runs a job only after the one before it has ended, also if that failed', async (t) => {
   const queue = new SerialQueue()

@@ -1,7 +1,7 @@
 // Keys and values as text that is safe for a terminal: no byte of a user's data can act as a control character.
 
 import { isUtf8 } from 'node:buffer'
-import { keyOf } from './bytes.js'
+import { keyOf } from './bytes.ts'
 
 const KEY_UNSAFE = /[%\p{C}\p{Zl}\p{Zp}]/gu
 const VALUE_UNSAFE = /(?![\t\n])[\p{C}\p{Zl}\p{Zp}]/gu

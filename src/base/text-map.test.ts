@@ -1,6 +1,6 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { TextMap } from './text-map.js'
+import { seededRandom } from '#support/base.ts'
+import { TextMap } from './text-map.ts'
 
 t.test('behaves like a Map, with short and long keys, also for a running iterator', async (t) => {
   const { below } = seededRandom()

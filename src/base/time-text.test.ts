@@ -1,7 +1,7 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { matches } from '#support/match.js'
-import { parsePointInTime } from './time-text.js'
+import { seededRandom } from '#support/base.ts'
+import { matches } from '#support/match.ts'
+import { parsePointInTime } from './time-text.ts'
 
 const msOf = (text: string): number | undefined => {
   const time = parsePointInTime(text)

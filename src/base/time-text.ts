@@ -10,7 +10,7 @@
 // The package `luxon` is no substitute: it cannot read the output of `date`, and silently takes BST for Bangladesh's
 // zone, CST for Chicago's, and a time without a date for today's.
 
-import { type ParseResult, parseFailure, parseSuccess } from './parsed.js'
+import { type ParseResult, parseFailure, parseSuccess } from './parsed.ts'
 
 const DAY_NAME = '(?:(?<weekday>[a-z]{2,9})\\.?,? )?'
 const YEAR = '(?<year>\\d{4})'

@@ -1,8 +1,8 @@
 import t from 'tap'
-import { throws } from '#support/match.js'
-import { joinHostPort } from './host-port.js'
-import { seededRandom } from '#support/base.js'
-import { authorityOf, isTlsDowngrade, memberAddress, parseEndpoint } from './url.js'
+import { throws } from '#support/match.ts'
+import { joinHostPort } from './host-port.ts'
+import { seededRandom } from '#support/base.ts'
+import { authorityOf, isTlsDowngrade, memberAddress, parseEndpoint } from './url.ts'
 
 t.test('converts URLs of members to addresses', async (t) => {
   for (const [url, target, name, secure] of [

@@ -1,10 +1,10 @@
 // Parses URLs as Go's net/url does. JavaScript's `URL` cannot be used, because it normalises the text. That would
 // change the URLs in the member list, and the IDs that are hashed from them.
 
-import { isIp, joinHostPort, splitHostPort } from './host-port.js'
-import { type ParseResult, parseFailure, parseSuccess } from './parsed.js'
-import { quote } from './quote.js'
-import { REDACTED } from './secrets.js'
+import { isIp, joinHostPort, splitHostPort } from './host-port.ts'
+import { type ParseResult, parseFailure, parseSuccess } from './parsed.ts'
+import { quote } from './quote.ts'
+import { REDACTED } from './secrets.ts'
 
 /** Parts of a URL. Percent escapes are not decoded. */
 export interface UrlParts {

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { putVarint, readVarint, varintSize } from './varint.js'
+import { putVarint, readVarint, varintSize } from './varint.ts'
 
 t.test('a number takes the bytes that it needs, and no others are touched', async (t) => {
   const edges = Array.from({ length: 7 }, (_, i) => 2 ** (7 * (i + 1)))

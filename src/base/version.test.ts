@@ -1,6 +1,6 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { isLowerVersion, isVersion, minorOf, parseVersion, shortVersion, versionAbove } from './version.js'
+import { seededRandom } from '#support/base.ts'
+import { isLowerVersion, isVersion, minorOf, parseVersion, shortVersion, versionAbove } from './version.ts'
 
 t.test('reads the numbers of a version, whatever follows them', async (t) => {
   for (const [text, major, minor, patch, isWhole] of [

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { EndpointAddresses } from './addresses.js'
-import { FakeMember, fakeCluster } from '#support/client/links.js'
+import { EndpointAddresses } from './addresses.ts'
+import { FakeMember, fakeCluster } from '#support/client/links.ts'
 
 const setUp = async (endpoint: string, first: readonly string[] | Error | 'never') => {
   const cluster = fakeCluster(1, [endpoint])

@@ -4,11 +4,11 @@
 // A name with at most one address of each IP version counts as one server, and gRPC resolves it. So does a name behind
 // a proxy, which only the proxy may be able to resolve.
 
-import { endpointHost, isIp, parseEndpoint } from '../base/index.js'
-import type { Clock, Timer } from '../env/index.js'
-import type { Link } from './link/link.js'
-import type { ServerChannel } from './channel/channel.js'
-import { proxyOf } from './grpc/proxy.js'
+import { endpointHost, isIp, parseEndpoint } from '../base/index.ts'
+import type { Clock, Timer } from '../env/index.ts'
+import type { Link } from './link/link.ts'
+import type { ServerChannel } from './channel/channel.ts'
+import { proxyOf } from './grpc/proxy.ts'
 
 const INTERVAL_MS = 30_000
 /** Shortest time between two DNS lookups. It is needed because every lost server triggers a lookup. */

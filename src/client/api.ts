@@ -7,8 +7,8 @@
 // `AsyncDisposable`, for programs whose settings load neither it nor the types of Node.js.
 /// <reference lib="esnext.disposable" preserve="true" />
 
-import type { AuthApi, ClusterApi } from './api/admin-api.js'
-import type { CallOptions, Data, Keys } from './api/call-api.js'
+import type { AuthApi, ClusterApi } from './api/admin-api.ts'
+import type { CallOptions, Data, Keys } from './api/call-api.ts'
 import type {
   LeadOptions,
   Leadership,
@@ -18,12 +18,12 @@ import type {
   LeaseStatusOptions,
   Lock,
   TurnOptions,
-} from './api/lease-api.js'
+} from './api/lease-api.ts'
 
-export type * from './api/admin-api.js'
-export * from './api/call-api.js'
-export type * from './api/connect-api.js'
-export type * from './api/lease-api.js'
+export type * from './api/admin-api.ts'
+export * from './api/call-api.ts'
+export type * from './api/connect-api.ts'
+export type * from './api/lease-api.ts'
 
 export interface KeyValue {
   readonly key: string

@@ -1,18 +1,18 @@
 // Connects to any etcd by URL.
 
-import { unknownOption, errorText } from '../base/index.js'
-import type { Clock, Random, Timer } from '../env/index.js'
-import { tlsInput } from '../trust/index.js'
-import { EndpointAddresses } from './addresses.js'
-import type { ConnectOptions, TlsOptions } from './api.js'
-import { LinkedClient } from './etcd-client.js'
-import { GrpcLink } from './grpc/grpc-link.js'
-import type { ClientTls } from './grpc/credentials.js'
-import { type Link, NotSent } from './link/link.js'
-import { ServerChannel } from './channel/channel.js'
-import { MemberDiscovery } from './member-list.js'
-import { checkConnectOptions } from './requests/options.js'
-import type { User } from './grpc/user-channel.js'
+import { unknownOption, errorText } from '../base/index.ts'
+import type { Clock, Random, Timer } from '../env/index.ts'
+import { tlsInput } from '../trust/index.ts'
+import { EndpointAddresses } from './addresses.ts'
+import type { ConnectOptions, TlsOptions } from './api.ts'
+import { LinkedClient } from './etcd-client.ts'
+import { GrpcLink } from './grpc/grpc-link.ts'
+import type { ClientTls } from './grpc/credentials.ts'
+import { type Link, NotSent } from './link/link.ts'
+import { ServerChannel } from './channel/channel.ts'
+import { MemberDiscovery } from './member-list.ts'
+import { checkConnectOptions } from './requests/options.ts'
+import type { User } from './grpc/user-channel.ts'
 
 const TIMEOUT_MS = 10_000
 

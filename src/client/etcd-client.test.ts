@@ -1,11 +1,11 @@
 import { getEventListeners } from 'node:events'
 import t from 'tap'
-import { fakeCluster } from '#support/client/links.js'
-import type { Key } from '../base/index.js'
-import { Code } from '../env/index.js'
-import { encodeDeletion, etcdserverpb } from '../proto/index.js'
-import type { EtcdClient } from './api.js'
-import { etcdErrorFromCode } from './link/link.js'
+import { fakeCluster } from '#support/client/links.ts'
+import type { Key } from '../base/index.ts'
+import { Code } from '../env/index.ts'
+import { encodeDeletion, etcdserverpb } from '../proto/index.ts'
+import type { EtcdClient } from './api.ts'
+import { etcdErrorFromCode } from './link/link.ts'
 
 t.test('a lease that was granted after its TTL is granted anew', async (t) => {
   const { members, client, clock, timed } = fakeCluster(1)

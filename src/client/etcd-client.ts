@@ -1,7 +1,7 @@
 // Implements `EtcdClient` on a `Channel`, whether its servers are remote or in this process.
 
-import type { LeaseId } from '../base/index.js'
-import { etcdserverpb } from '../proto/index.js'
+import type { LeaseId } from '../base/index.ts'
+import { etcdserverpb } from '../proto/index.ts'
 import type {
   Atomic,
   AuthApi,
@@ -38,10 +38,10 @@ import type {
   Watch,
   WatchOptions,
   WriteOptions,
-} from './api.js'
-import { Transactions } from './operations/atomic.js'
-import { createAuthApi } from './operations/auth.js'
-import { createClusterApi } from './operations/cluster.js'
+} from './api.ts'
+import { Transactions } from './operations/atomic.ts'
+import { createAuthApi } from './operations/auth.ts'
+import { createClusterApi } from './operations/cluster.ts'
 import {
   type KeyRange,
   bytesOf,
@@ -52,13 +52,13 @@ import {
   singleKeyRange,
   prefixToKeyRange,
   toKeyRange,
-} from './requests/data.js'
-import { openLiveMap } from './operations/live-map.js'
-import { leaderOf, observe } from './operations/leader.js'
-import { ClientLease, leaseIds, leaseStatus, revokeLease } from './operations/lease.js'
-import type { TypedMethod, ServiceName, UnaryOptions } from './link/link.js'
-import type { Channel } from './channel/channel.js'
-import { NamespaceChannel } from './channel/namespace.js'
+} from './requests/data.ts'
+import { openLiveMap } from './operations/live-map.ts'
+import { leaderOf, observe } from './operations/leader.ts'
+import { ClientLease, leaseIds, leaseStatus, revokeLease } from './operations/lease.ts'
+import type { TypedMethod, ServiceName, UnaryOptions } from './link/link.ts'
+import type { Channel } from './channel/channel.ts'
+import { NamespaceChannel } from './channel/namespace.ts'
 import {
   deleteRequest,
   deleteResult,
@@ -71,7 +71,7 @@ import {
   putResult,
   readRange,
   revisionOf,
-} from './requests/requests.js'
+} from './requests/requests.ts'
 import {
   OPTIONS_BY_CALL,
   checkLease,
@@ -79,14 +79,14 @@ import {
   checkedOptions,
   checkedCloseOptions,
   checkedRangeOptions,
-} from './requests/options.js'
-import { checkAfterValue, queueName } from './requests/arguments.js'
-import { kindOf, wasNotExecuted } from './link/error-kinds.js'
-import { hasCode } from './link/retry.js'
-import { GRACE_MS, LeaderWorkLoop, clientClosingError } from './operations/lead.js'
-import { campaign, lock, tryLock } from './operations/contender.js'
-import { createTxn } from './operations/txn.js'
-import { ClientWatch } from './operations/watch.js'
+} from './requests/options.ts'
+import { checkAfterValue, queueName } from './requests/arguments.ts'
+import { kindOf, wasNotExecuted } from './link/error-kinds.ts'
+import { hasCode } from './link/retry.ts'
+import { GRACE_MS, LeaderWorkLoop, clientClosingError } from './operations/lead.ts'
+import { campaign, lock, tryLock } from './operations/contender.ts'
+import { createTxn } from './operations/txn.ts'
+import { ClientWatch } from './operations/watch.ts'
 
 const { KVService } = etcdserverpb
 const PAGE_SIZE = 1000

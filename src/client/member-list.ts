@@ -7,13 +7,13 @@
 // Discovery needs a quorum, but connecting does not. So if the member list is late, the client starts with the caller's
 // endpoints, and discovery continues in the background.
 
-import { type LeaseId, parseEndpoint } from '../base/index.js'
-import type { Random, Timer } from '../env/index.js'
-import { etcdserverpb } from '../proto/index.js'
-import { type ClientEvent, EtcdError } from './api.js'
-import { revokeLease } from './operations/lease.js'
-import { type Link, NotSent } from './link/link.js'
-import type { ServerChannel } from './channel/channel.js'
+import { type LeaseId, parseEndpoint } from '../base/index.ts'
+import type { Random, Timer } from '../env/index.ts'
+import { etcdserverpb } from '../proto/index.ts'
+import { type ClientEvent, EtcdError } from './api.ts'
+import { revokeLease } from './operations/lease.ts'
+import { type Link, NotSent } from './link/link.ts'
+import type { ServerChannel } from './channel/channel.ts'
 
 const INTERVAL_MS = 60_000
 /** Shortest time between two refreshes. It is needed because every lost server triggers a refresh. */

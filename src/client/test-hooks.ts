@@ -1,6 +1,6 @@
 // Registers the cleanup of a client or server with a test runner's hooks.
 
-import type { TestHooks } from './api.js'
+import type { TestHooks } from './api.ts'
 
 type Step = () => Promise<void>
 

@@ -1,7 +1,7 @@
 // Interface of the ordered store under the state machine. Buckets have etcd's names (etcd's
 // server/storage/schema/bucket.go).
 
-import type { FileOwner } from './file-system.js'
+import type { FileOwner } from './file-system.ts'
 
 export type Bucket =
   'alarm' | 'auth' | 'authRoles' | 'authUsers' | 'cluster' | 'key' | 'lease' | 'members' | 'members_removed' | 'meta'

@@ -1,8 +1,8 @@
 // Hooks around each call: the gate decides whether it may reach a service; observers and watchers follow it.
 
-import type { Caller } from './caller.js'
-import type { CallMetadata, Method, ServerCall } from './method-table.js'
-import type { Code, Status } from './status.js'
+import type { Caller } from './caller.ts'
+import type { CallMetadata, Method, ServerCall } from './method-table.ts'
+import type { Code, Status } from './status.ts'
 
 export interface MethodInfo {
   /** Full name, for example `etcdserverpb.KV`. */

@@ -1,6 +1,6 @@
 // Interface for writing a store as an etcd database (bbolt) file. It hides the page format from callers.
 
-import type { BackendSlice } from './backend.js'
+import type { BackendSlice } from './backend.ts'
 
 /** One bucket to write into the database file. */
 export interface DatabaseBucket {

@@ -1,12 +1,12 @@
 import t from 'tap'
-import { HandClock } from '#support/env.js'
-import { throws } from '#support/match.js'
-import { InvariantViolation } from '../base/index.js'
-import { markExceptionsFatal, createEdge, setContainedExceptionHook } from './edge.js'
-import { silentLogger } from './logger.js'
-import { type BlockGenerator, createMessageSource } from './message-source.js'
-import { noMetrics } from './metrics.js'
-import { Code } from './status.js'
+import { HandClock } from '#support/env.ts'
+import { throws } from '#support/match.ts'
+import { InvariantViolation } from '../base/index.ts'
+import { markExceptionsFatal, createEdge, setContainedExceptionHook } from './edge.ts'
+import { silentLogger } from './logger.ts'
+import { type BlockGenerator, createMessageSource } from './message-source.ts'
+import { noMetrics } from './metrics.ts'
+import { Code } from './status.ts'
 
 function scene() {
   const seen = { lines: 0, counted: 0 }

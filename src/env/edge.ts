@@ -12,11 +12,11 @@
 // The edge calls the state synchronously, so one `catch` sees both kinds. Exceptions are therefore marked as they leave
 // the state.
 
-import { InvariantViolation, TokenBucket, asError } from '../base/index.js'
-import type { Clock } from './clock.js'
-import type { Logger } from './logger.js'
-import type { Metrics } from './metrics.js'
-import { Code, type Status } from './status.js'
+import { InvariantViolation, TokenBucket, asError } from '../base/index.ts'
+import type { Clock } from './clock.ts'
+import type { Logger } from './logger.ts'
+import type { Metrics } from './metrics.ts'
+import { Code, type Status } from './status.ts'
 
 export interface Edge {
   /**

@@ -1,4 +1,4 @@
-import type { LogFields } from './logger.js'
+import type { LogFields } from './logger.ts'
 
 /** Code of a wait that a program acts on. Its task and its reason are for people, and no code may match them. */
 export type WaitCode =

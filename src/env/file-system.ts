@@ -2,8 +2,8 @@
 // and delay writes.
 
 import { dirname } from 'node:path'
-import { errorCode } from '../base/index.js'
-import type { Sealer } from './sealer.js'
+import { errorCode } from '../base/index.ts'
+import type { Sealer } from './sealer.ts'
 
 export interface FileSystem {
   /** Set with encryption at rest. The log, the snapshot files and the store encrypt their content with it. */

@@ -1,7 +1,7 @@
 // Interface between consensus and stable storage. The types are structural: the records of proto/raftpb satisfy them.
 
-import type { ClusterId, Index, MemberId, Origin, Term } from '../base/index.js'
-import type { FileOwner } from './file-system.js'
+import type { ClusterId, Index, MemberId, Origin, Term } from '../base/index.ts'
+import type { FileOwner } from './file-system.ts'
 
 export interface LogEntry {
   readonly type: number

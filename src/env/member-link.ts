@@ -1,6 +1,6 @@
 // Interface through which the gRPC proxy calls a member's client port. Messages pass through it still encoded.
 
-import type { Status } from './status.js'
+import type { Status } from './status.ts'
 
 /** Request metadata; immutable. A link caches the encoding of each such object, so callers should reuse it. */
 export type CallHeaders = Readonly<Record<string, string>>

@@ -4,9 +4,9 @@
 // `finally` does not run in a generator that never started, and a response may be dropped before its first byte. So
 // producers do not clean up in their own generators: they pass `release` to `createMessageSource`.
 
-import { BLOCK_BYTES, type PooledBytes } from '../base/index.js'
-import { asFatal } from './edge.js'
-import type { Status } from './status.js'
+import { BLOCK_BYTES, type PooledBytes } from '../base/index.ts'
+import { asFatal } from './edge.ts'
+import type { Status } from './status.ts'
 
 /**
  * A generator of a response's parts. No step may take long, or wait for another message to make progress. It yields:

@@ -1,10 +1,10 @@
 // The contract between a gRPC transport and the services: the existing methods and their handlers. A transport decodes
 // with `request`, encodes with `response`, and knows nothing else of a service.
 
-import type { LentBytes } from '../base/index.js'
-import type { Caller } from './caller.js'
-import type { MessageSource } from './message-source.js'
-import type { Status } from './status.js'
+import type { LentBytes } from '../base/index.ts'
+import type { Caller } from './caller.ts'
+import type { MessageSource } from './message-source.ts'
+import type { Status } from './status.ts'
 
 /** Encoding of one message type; the codecs of proto/ satisfy it. */
 export interface Codec<T> {

@@ -1,8 +1,8 @@
 // The network between members, as used by consensus and the running member. Messages are those of proto/raftpb; the
 // type parameter keeps this directory independent of it.
 
-import { type MemberId, errorCode } from '../base/index.js'
-import type { Codec } from './method-table.js'
+import { type MemberId, errorCode } from '../base/index.ts'
+import type { Codec } from './method-table.ts'
 
 export interface PeerEndpoint {
   readonly id: MemberId

@@ -1,6 +1,6 @@
 // The memory of the process that runs a server.
 
-import type { WaitingCallMemory } from './waiting-call-memory.js'
+import type { WaitingCallMemory } from './waiting-call-memory.ts'
 
 /** Memory that has not been used for one to two of these periods is given back. */
 export const IDLE_MEMORY_PERIOD_MS = 10_000

@@ -1,7 +1,7 @@
 import t from 'tap'
-import { HandClock } from '#support/env.js'
-import { matches } from '#support/match.js'
-import { CONNECT_BUDGET_MS, type Priority, REQUEST_BUDGET_MS, type Steps, TURN_MS, schedulerOf } from './scheduler.js'
+import { HandClock } from '#support/env.ts'
+import { matches } from '#support/match.ts'
+import { CONNECT_BUDGET_MS, type Priority, REQUEST_BUDGET_MS, type Steps, TURN_MS, schedulerOf } from './scheduler.ts'
 
 const STEP_MS = 0.125
 

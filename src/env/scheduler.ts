@@ -17,8 +17,8 @@
 // scheduler's count for the next turn. The time of asynchronous work is an estimate, also in
 // `quorate_thread_busy_seconds_total`. The members of an embedded cluster share one scheduler.
 
-import { RingQueue } from '../base/index.js'
-import type { Clock } from './clock.js'
+import { RingQueue } from '../base/index.ts'
+import type { Clock } from './clock.ts'
 
 /**
  * Long work. It yields undefined where it may be paused, about every 100 us, or a promise to wait for; a rejection is

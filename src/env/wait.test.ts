@@ -1,7 +1,7 @@
 import { getEventListeners } from 'node:events'
 import t from 'tap'
-import { HandClock, quickClock } from '#support/env.js'
-import { type RetryPolicy, retry, sleep } from './wait.js'
+import { HandClock, quickClock } from '#support/env.ts'
+import { type RetryPolicy, retry, sleep } from './wait.ts'
 
 t.test('sleep resolves after its time and removes its listener', async (t) => {
   const [clock, { signal }] = [new HandClock(), new AbortController()]

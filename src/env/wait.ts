@@ -1,6 +1,6 @@
 // Waiting and retrying on a `Clock`.
 
-import type { Clock } from './clock.js'
+import type { Clock } from './clock.ts'
 
 /** Resolves after `ms`. Rejects with the reason of `signal` as soon as it aborts, and leaves no timer behind. */
 export const sleep = (clock: Pick<Clock, 'after'>, ms: number, signal?: AbortSignal): Promise<void> =>

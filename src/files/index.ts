@@ -1,1 +1,1 @@
-export { FILE_BYTES_MAX, fileStamp, readOperatorFile, readOperatorFileSync } from './operator-file.js'
+export { FILE_BYTES_MAX, fileStamp, readOperatorFile, readOperatorFileSync } from './operator-file.ts'

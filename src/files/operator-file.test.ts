@@ -3,10 +3,10 @@ import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { until } from '#support/base.js'
-import { temporaryDirectory } from '#support/host.js'
-import { throws } from '#support/match.js'
-import { fileStamp, readOperatorFile, readOperatorFileSync } from './operator-file.js'
+import { until } from '#support/base.ts'
+import { temporaryDirectory } from '#support/host.ts'
+import { throws } from '#support/match.ts'
+import { fileStamp, readOperatorFile, readOperatorFileSync } from './operator-file.ts'
 
 /** Runs `change` just before the next call of a function of Node.js. */
 function before(t: Test, module: object, name: string, change: () => void): void {

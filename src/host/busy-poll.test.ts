@@ -1,7 +1,7 @@
 import t from 'tap'
-import { until } from '#support/base.js'
-import { FAR_MS } from '#support/env.js'
-import { LoopBusyPoll } from './busy-poll.js'
+import { until } from '#support/base.ts'
+import { FAR_MS } from '#support/env.ts'
+import { LoopBusyPoll } from './busy-poll.ts'
 
 /** Waits with a timer: an immediate would look like polling. */
 const nextTurn = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, 1))

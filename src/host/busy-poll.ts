@@ -1,4 +1,4 @@
-import type { BusyPoll } from '../env/index.js'
+import type { BusyPoll } from '../env/index.ts'
 
 /** Busy polling with `setImmediate`: a pending immediate makes the loop poll for I/O without blocking. */
 export class LoopBusyPoll implements BusyPoll {

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { cgroupLimit, cgroupLimitReader } from './cgroup.js'
+import { cgroupLimit, cgroupLimitReader } from './cgroup.ts'
 
 const v2 = (root = '/'): string =>
   `30 25 0:26 ${root} /sys/fs/cgroup rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate`

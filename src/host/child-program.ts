@@ -6,9 +6,9 @@
 
 import { type IOType, spawn } from 'node:child_process'
 import { constants } from 'node:os'
-import { environmentBytes } from './inheritance.js'
-import { keepOnExec, spawnProgram, waitStatus } from './libc.js'
-import { endProcessTree } from './process-tree.js'
+import { environmentBytes } from './inheritance.ts'
+import { keepOnExec, spawnProgram, waitStatus } from './libc.ts'
+import { endProcessTree } from './process-tree.ts'
 
 /** Interval of polling for the child's exit. SIGCHLD alone is not enough, because a worker thread gets no signals. */
 const CHECK_MS = 500

@@ -1,10 +1,10 @@
 import { chmodSync, chownSync, existsSync, mkdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { chownToDirectoryOwner, nodeDirectories, permissionText } from './directories.js'
-import { temporaryDirectory } from '#support/host.js'
-import { lacks } from '#support/host/platform.js'
-import { rejects } from '#support/match.js'
+import { chownToDirectoryOwner, nodeDirectories, permissionText } from './directories.ts'
+import { temporaryDirectory } from '#support/host.ts'
+import { lacks } from '#support/host/platform.ts'
+import { rejects } from '#support/match.ts'
 
 t.test('formats modes like ls', async (t) => {
   for (const [mode, text] of [

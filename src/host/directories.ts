@@ -4,10 +4,10 @@ import { close, fstat, open } from 'node:fs'
 import { chmod, lchown, lstat, readdir, rm, stat, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
-import { errorCode } from '../base/index.js'
-import { modeWithoutOthers, isOverQuota } from '../env/index.js'
-import { FileSystemSpace } from './file-system-space.js'
-import { lockShared } from './libc.js'
+import { errorCode } from '../base/index.ts'
+import { modeWithoutOthers, isOverQuota } from '../env/index.ts'
+import { FileSystemSpace } from './file-system-space.ts'
+import { lockShared } from './libc.ts'
 
 type DirectoryState =
   | { readonly kind: 'missing' }

@@ -15,11 +15,11 @@ import { close, open } from 'node:fs'
 import { stat, statfs } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { promisify } from 'node:util'
-import { errorCode } from '../base/index.js'
-import { FileLocked, type FileLock } from '../env/index.js'
-import { lockFarByte, lockNeedsWriting, lockOpenFile } from './libc.js'
-import { listen } from './listen.js'
-import { takePidLock } from './pid-lock.js'
+import { errorCode } from '../base/index.ts'
+import { FileLocked, type FileLock } from '../env/index.ts'
+import { lockFarByte, lockNeedsWriting, lockOpenFile } from './libc.ts'
+import { listen } from './listen.ts'
+import { takePidLock } from './pid-lock.ts'
 
 type Release = () => Promise<void>
 

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { type BlockCounts, FileSystemSpace } from './file-system-space.js'
+import { type BlockCounts, FileSystemSpace } from './file-system-space.ts'
 
 const MIB = 2 ** 20
 const EXT4 = { type: 0xef53, bsize: 4096, blocks: 1_000_000, bfree: 60_000, bavail: 0 }

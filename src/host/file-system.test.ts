@@ -3,12 +3,12 @@ import { existsSync, readdirSync, statSync, utimesSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
-import { FileLocked } from '../env/index.js'
-import { lockByPidFile } from './file-lock.js'
-import { nodeFileSystem } from './file-system.js'
-import { temporaryDirectory } from '#support/host.js'
-import { hasMode } from '#support/host/platform.js'
-import { rejects } from '#support/match.js'
+import { FileLocked } from '../env/index.ts'
+import { lockByPidFile } from './file-lock.ts'
+import { nodeFileSystem } from './file-system.ts'
+import { temporaryDirectory } from '#support/host.ts'
+import { hasMode } from '#support/host/platform.ts'
+import { rejects } from '#support/match.ts'
 
 const fs = nodeFileSystem()
 
@@ -117,8 +117,8 @@ for (const [name, lock] of [
     const path = join(temporaryDirectory(t), 'f')
     writeFileSync(path, '')
     const code = `
-      import { nodeFileSystem } from "${new URL('file-system.js', import.meta.url).href}"
-      import { lockByPidFile } from "${new URL('file-lock.js', import.meta.url).href}"
+      import { nodeFileSystem } from "${new URL('file-system.ts', import.meta.url).href}"
+      import { lockByPidFile } from "${new URL('file-lock.ts', import.meta.url).href}"
       await ${name === 'lock' ? 'nodeFileSystem().lock' : 'lockByPidFile'}(${JSON.stringify(path)})
       console.log('held')
       process.stdin.resume()`
@@ -137,7 +137,7 @@ t.test('a lock does not keep the process alive', async (t) => {
   const path = join(temporaryDirectory(t), 'f')
   writeFileSync(path, '')
   const code = `
-    import { nodeFileSystem } from "${new URL('file-system.js', import.meta.url).href}"
+    import { nodeFileSystem } from "${new URL('file-system.ts', import.meta.url).href}"
     await nodeFileSystem().lock(${JSON.stringify(path)})`
   const child = spawn(process.execPath, ['--input-type=module', '-e', code], { stdio: ['pipe', 'ignore', 'inherit'] })
   t.equal(await new Promise((resolve) => child.once('exit', resolve)), 0)
@@ -149,7 +149,7 @@ const cannotMount = spawnSync('unshare', [...ownMount, tmpdir(), 'true']).status
 t.test('reports a read-only file system as the cause', { skip: cannotMount }, async (t) => {
   const path = temporaryDirectory(t)
   const code = `
-    import { nodeFileSystem } from "${new URL('file-system.js', import.meta.url).href}"
+    import { nodeFileSystem } from "${new URL('file-system.ts', import.meta.url).href}"
     await nodeFileSystem().makeDirectory('${path}/a/b').catch(({ code }) => console.log(code))`
   const args = [...ownMount, path, process.execPath, '--input-type=module', '-e', code]
   t.equal(spawnSync('unshare', args, { encoding: 'utf8' }).stdout, 'EROFS\n')

@@ -5,10 +5,10 @@ import * as fs from 'node:fs'
 import { mkdir, readdir, readFile, rename, rm } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import { promisify } from 'node:util'
-import { errorCode } from '../base/index.js'
-import type { FileHandle, FileSystem } from '../env/index.js'
-import { readOperatorFile } from '../files/index.js'
-import { lockFile } from './file-lock.js'
+import { errorCode } from '../base/index.ts'
+import type { FileHandle, FileSystem } from '../env/index.ts'
+import { readOperatorFile } from '../files/index.ts'
+import { lockFile } from './file-lock.ts'
 
 const open = promisify(fs.open)
 const close = promisify(fs.close)

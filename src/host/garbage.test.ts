@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process'
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { GarbageBound } from './garbage.js'
+import { matches } from '#support/match.ts'
+import { GarbageBound } from './garbage.ts'
 
 const MIB = 2 ** 20
 
@@ -136,7 +136,7 @@ function peakMibOf(turn: string): number {
     import os from 'node:os'
     import { getHeapStatistics } from 'node:v8'
     import { setTimeout as sleep } from 'node:timers/promises'
-    import { steerCollector } from ${JSON.stringify(new URL('./memory.js', import.meta.url).href)}
+    import { steerCollector } from ${JSON.stringify(new URL('./memory.ts', import.meta.url).href)}
     os.totalmem = () => ${128 * MIB}
     syncBuiltinESMExports()
     const { boundGarbage } = steerCollector()

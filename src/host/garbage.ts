@@ -4,7 +4,7 @@
 // The allowance is as small as possible while full collections take only a few percent of a core. So it follows the
 // load, and a memory limit merely caps it. Each kind of garbage gets a fixed part of it.
 
-import type { Heap } from './v8-heap.js'
+import type { Heap } from './v8-heap.ts'
 
 const MIB = 2 ** 20
 /** Least allowance: V8's own smallest step, or this part of the heap, below which it would collect all the time. */

@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process'
 import t from 'tap'
-import { IdleMemoryReclaimer } from './idle-memory-reclaimer.js'
+import { IdleMemoryReclaimer } from './idle-memory-reclaimer.ts'
 
 const MIB = 2 ** 20
 
@@ -68,7 +68,7 @@ t.test('under a CPU limit it collects only at rest', async (t) => {
 t.test('V8 begins the collection, in steps, and returns its pages', async (t) => {
   const script = `
     import { getHeapStatistics } from 'node:v8'
-    import { V8Heap } from ${JSON.stringify(new URL('./v8-heap.js', import.meta.url).href)}
+    import { V8Heap } from ${JSON.stringify(new URL('./v8-heap.ts', import.meta.url).href)}
     const isLarge = () => getHeapStatistics().total_heap_size > 20e6
     globalThis.kept = Array.from({ length: 1e6 }, (_, i) => ({ i }))
     gc()

@@ -4,7 +4,7 @@
 //
 // Under load, garbage.ts bounds both.
 
-import type { Heap } from './v8-heap.js'
+import type { Heap } from './v8-heap.ts'
 
 /** A full collection is due once memory has grown by this many bytes, and also by `GROWTH_PART_MIN` of V8's heap. */
 const GROWTH_BYTES_MIN = 4 * 1024 * 1024

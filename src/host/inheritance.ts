@@ -3,7 +3,7 @@
 
 import { isUtf8 } from 'node:buffer'
 import { readFileSync, readdirSync, readlinkSync } from 'node:fs'
-import { ignoreSignal, wasSignalActionSet } from './libc.js'
+import { ignoreSignal, wasSignalActionSet } from './libc.ts'
 
 /** Signals that shells and `nohup` make a program ignore, and for which Node.js has no handler of its own. */
 const OFTEN_IGNORED = ['SIGHUP', 'SIGQUIT', 'SIGTSTP', 'SIGTTIN', 'SIGTTOU'] as const

@@ -2,7 +2,7 @@
 // (systemd.io/JOURNAL_NATIVE_PROTOCOL).
 
 import { fstatSync } from 'node:fs'
-import { invokedName } from './machine.js'
+import { invokedName } from './machine.ts'
 
 export const JOURNALD_SOCKET = '/run/systemd/journal/socket'
 

@@ -2,7 +2,7 @@
 
 import { lookup } from 'node:dns/promises'
 import { isIP } from 'node:net'
-import { joinHostPort } from '../base/index.js'
+import { joinHostPort } from '../base/index.ts'
 
 export const NO_SUCH_HOST = 'no such host'
 

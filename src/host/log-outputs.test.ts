@@ -3,12 +3,12 @@ import { once } from 'node:events'
 import { closeSync, constants, fstatSync, openSync, readFileSync, readSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { until } from '#support/base.js'
-import { temporaryDirectory } from '#support/host.js'
-import { DatagramReceiver, missingDatagrams } from '#support/host/datagrams.js'
-import { openJournald, openOutput } from './log-outputs.js'
-import { invokedName } from './machine.js'
-import { lacks } from '#support/host/platform.js'
+import { until } from '#support/base.ts'
+import { temporaryDirectory } from '#support/host.ts'
+import { DatagramReceiver, missingDatagrams } from '#support/host/datagrams.ts'
+import { openJournald, openOutput } from './log-outputs.ts'
+import { invokedName } from './machine.ts'
+import { lacks } from '#support/host/platform.ts'
 
 const LINES = 4000
 const lineAt = (i: number): string => `${String(i).padEnd(999)}\n`
@@ -42,7 +42,7 @@ t.test(
 
 t.test('a process whose standard error is not read continues, and ends', { skip: lacks.fifos }, async (t) => {
   const script = `
-    import { openOutput } from ${JSON.stringify(new URL('log-outputs.js', import.meta.url).href)}
+    import { openOutput } from ${JSON.stringify(new URL('log-outputs.ts', import.meta.url).href)}
     const output = openOutput('stderr', undefined)
     for (let i = 0; i < ${LINES}; i++) output.write('x'.repeat(999) + '\\n')
     process.exitCode = output.droppedLines > 0 ? 7 : 0`
@@ -82,7 +82,7 @@ t.test(
 t.test('lines on a standard stream have priorities only if that stream is the journal', async (t) => {
   const path = join(temporaryDirectory(t), 'stream')
   const script = `
-    import { openLogger } from ${JSON.stringify(new URL('process-logger.js', import.meta.url).href)}
+    import { openLogger } from ${JSON.stringify(new URL('process-logger.ts', import.meta.url).href)}
     const logger = openLogger({ level: 'info', format: 'console', outputs: ['stderr'], stackTraces: false })
     logger.info('a'), logger.warn('b'), logger.error('c\\nd')`
   const prefixes = (isJournal: boolean): unknown => {

@@ -1,7 +1,7 @@
 // Outputs for log lines.
 
 import { closeSync, constants, existsSync, fstatSync, openSync, writeSync } from 'node:fs'
-import { errorCode, errorText } from '../base/index.js'
+import { errorCode, errorText } from '../base/index.ts'
 import {
   JOURNALD_SOCKET,
   type LogLevel,
@@ -9,9 +9,9 @@ import {
   journaldEntry,
   journaldMessage,
   withSyslogPriority,
-} from './journald.js'
-import { type DatagramSocket, datagramSocket, isDescriptorReady } from './libc.js'
-import { RotatingFile, type RotationOptions } from './rotating-file.js'
+} from './journald.ts'
+import { type DatagramSocket, datagramSocket, isDescriptorReady } from './libc.ts'
+import { RotatingFile, type RotationOptions } from './rotating-file.ts'
 
 /** A destination of the server's log. Each `write` passes whole lines. */
 export interface LogOutput {

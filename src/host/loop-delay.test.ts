@@ -2,9 +2,9 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { setImmediate, setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
-import { until } from '#support/base.js'
-import { loopDelay } from './loop-delay.js'
-import { lacks } from '#support/host/platform.js'
+import { until } from '#support/base.ts'
+import { loopDelay } from './loop-delay.ts'
+import { lacks } from '#support/host/platform.ts'
 
 t.test('measures a blocked event loop', async (t) => {
   const delay = loopDelay()
@@ -29,7 +29,7 @@ t.test('a loop that sleeps has a sample without delay for each 5 ms', async (t) 
 
 t.test('measures a stop of a sleeping process', { skip: lacks.signals }, async (t) => {
   const script = `
-    import { loopDelay, systemClock } from ${JSON.stringify(new URL('./index.js', import.meta.url).href)}
+    import { loopDelay, systemClock } from ${JSON.stringify(new URL('./index.ts', import.meta.url).href)}
     const delay = loopDelay()
     systemClock.every(100, () => undefined)
     process.stdin.on('data', () => setImmediate(() => console.log(delay.maxSeconds)))

@@ -2,8 +2,8 @@
 // cause most of an idle member's wake-ups, so this one is simulated from the time for which each turn was busy.
 
 import { createHistogram, performance } from 'node:perf_hooks'
-import type { LoopDelay } from '../env/index.js'
-import { nextWakeUpMs } from './system-clock.js'
+import type { LoopDelay } from '../env/index.ts'
+import { nextWakeUpMs } from './system-clock.ts'
 
 /** Period of the simulated timer. A stall of the event loop may be underestimated by up to this time. */
 const RESOLUTION_MS = 5

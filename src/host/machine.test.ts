@@ -7,7 +7,7 @@ import {
   goOs,
   openFileCount,
   openFileLimit,
-} from './machine.js'
+} from './machine.ts'
 
 t.test('finds the interface of the default route', async (t) => {
   const head = 'Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n'

@@ -3,8 +3,8 @@
 import { readFileSync, readdirSync } from 'node:fs'
 import { availableParallelism, cpus, networkInterfaces } from 'node:os'
 import { basename } from 'node:path'
-import { errorText } from '../base/index.js'
-import { cgroupLimit } from './cgroup.js'
+import { errorText } from '../base/index.ts'
+import { cgroupLimit } from './cgroup.ts'
 
 /** Returns Go's name of the processor architecture, which other members and tools use. */
 export const goArch = (): string => {

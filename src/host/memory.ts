@@ -2,14 +2,14 @@
 
 import { totalmem } from 'node:os'
 import { getHeapStatistics } from 'node:v8'
-import { GARBAGE_PART, type ProcessMemory } from '../env/index.js'
-import { cgroupLimitReader } from './cgroup.js'
-import { cpuLimit, readText } from './machine.js'
-import { GarbageBound, type GarbageLimits } from './garbage.js'
-import { IdleMemoryReclaimer } from './idle-memory-reclaimer.js'
-import { setHeapThresholds } from './libc.js'
-import { V8Heap, residentBytes } from './v8-heap.js'
-import { afterCollections } from './v8-settings.js'
+import { GARBAGE_PART, type ProcessMemory } from '../env/index.ts'
+import { cgroupLimitReader } from './cgroup.ts'
+import { cpuLimit, readText } from './machine.ts'
+import { GarbageBound, type GarbageLimits } from './garbage.ts'
+import { IdleMemoryReclaimer } from './idle-memory-reclaimer.ts'
+import { setHeapThresholds } from './libc.ts'
+import { V8Heap, residentBytes } from './v8-heap.ts'
+import { afterCollections } from './v8-settings.ts'
 
 /** The old generation gets at least this fraction of V8's default `heap_size_limit`. */
 const OLD_PART = 0.95

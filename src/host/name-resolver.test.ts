@@ -2,12 +2,12 @@ import { writeFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { seededRandom, until } from '#support/base.js'
-import { TestNameServer, type Zone } from '#support/host/dns.js'
-import { matches, rejects } from '#support/match.js'
-import { whileUnreadable } from '#support/host/unreadable.js'
-import { NameResolver } from './name-resolver.js'
-import { dnsSearchNames, parseDnsSettings, parseHostSources, parseHosts } from './resolver-files.js'
+import { seededRandom, until } from '#support/base.ts'
+import { TestNameServer, type Zone } from '#support/host/dns.ts'
+import { matches, rejects } from '#support/match.ts'
+import { whileUnreadable } from '#support/host/unreadable.ts'
+import { NameResolver } from './name-resolver.ts'
+import { dnsSearchNames, parseDnsSettings, parseHostSources, parseHosts } from './resolver-files.ts'
 
 const serve = async (t: Test, zone: Partial<Zone>) => {
   const server = new TestNameServer({ services: {}, hosts: {}, ...zone })

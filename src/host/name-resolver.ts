@@ -9,12 +9,12 @@ import { statSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
-import { errorCode, sameIp } from '../base/index.js'
-import type { ServiceRecord } from '../env/index.js'
-import { isLameReferral } from './lame-referral.js'
-import { NO_SUCH_HOST, lookupError, lookupWithLibc } from './libc-lookup.js'
-import { readText } from './machine.js'
-import { dnsSearchNames, hostsKey, parseDnsSettings, parseHostSources, parseHosts } from './resolver-files.js'
+import { errorCode, sameIp } from '../base/index.ts'
+import type { ServiceRecord } from '../env/index.ts'
+import { isLameReferral } from './lame-referral.ts'
+import { NO_SUCH_HOST, lookupError, lookupWithLibc } from './libc-lookup.ts'
+import { readText } from './machine.ts'
+import { dnsSearchNames, hostsKey, parseDnsSettings, parseHostSources, parseHosts } from './resolver-files.ts'
 
 export interface NameResolverOptions {
   /** Directory of `hosts`, `resolv.conf` and `nsswitch.conf`. */

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { usableOptions } from './node-options.js'
+import { seededRandom } from '#support/base.ts'
+import { usableOptions } from './node-options.ts'
 
 t.test('options that load code are dropped with their values, however they are written', async (t) => {
   const text = '-r "a b" --title x "--re\\quire" c --experimental_loader=d --inspect --inspect-port=1 --permission'

@@ -6,9 +6,9 @@
 // the host is therefore always in nODE_OPTIONS. To apply options, the program executes itself again with both set.
 
 import { spawnSync } from 'node:child_process'
-import { embeddedFiles } from '../base/index.js'
-import { wasInvalidUtf8, inheritedDescriptors, keepIgnoredSignals } from './inheritance.js'
-import { keepOnExec } from './libc.js'
+import { embeddedFiles } from '../base/index.ts'
+import { wasInvalidUtf8, inheritedDescriptors, keepIgnoredSignals } from './inheritance.ts'
+import { keepOnExec } from './libc.ts'
 
 const GIVEN = 'nODE_OPTIONS'
 /**

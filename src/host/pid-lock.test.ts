@@ -1,12 +1,12 @@
 import { cpSync, existsSync, readFileSync, readdirSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t, { type Test } from 'tap'
-import { seededRandom } from '#support/base.js'
-import { takePidLock } from './pid-lock.js'
-import { processStartTime } from './process-start.js'
-import { temporaryDirectory } from '#support/host.js'
-import { lacks } from '#support/host/platform.js'
-import { rejects } from '#support/match.js'
+import { seededRandom } from '#support/base.ts'
+import { takePidLock } from './pid-lock.ts'
+import { processStartTime } from './process-start.ts'
+import { temporaryDirectory } from '#support/host.ts'
+import { lacks } from '#support/host/platform.ts'
+import { rejects } from '#support/match.ts'
 
 /** A process that runs throughout the test and holds no lock. */
 const OTHER = process.ppid

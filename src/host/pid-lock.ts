@@ -18,9 +18,9 @@ import { randomBytes } from 'node:crypto'
 import { readFile, readdir, rm, stat, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { errorCode } from '../base/index.js'
-import { FileLocked } from '../env/index.js'
-import { processStartTime } from './process-start.js'
+import { errorCode } from '../base/index.ts'
+import { FileLocked } from '../env/index.ts'
+import { processStartTime } from './process-start.ts'
 
 const CLAIM_ATTEMPTS = 20
 const CLAIM_PAUSE_MS = 50

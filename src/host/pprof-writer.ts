@@ -4,7 +4,7 @@ import type { HeapProfiler, Profiler, Runtime } from 'node:inspector'
 import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
 import type * as Pprof from 'pprof-format'
-import type { Steps } from '../env/index.js'
+import type { Steps } from '../env/index.ts'
 
 /** Time between two samples, as in Go. */
 export const CPU_PERIOD_US = 10_000

@@ -2,8 +2,8 @@
 import { availableParallelism } from 'node:os'
 import { Worker } from 'node:worker_threads'
 import t from 'tap'
-import { lacks } from '#support/host/platform.js'
-import { wasOnlyPreempted } from './preemption.js'
+import { lacks } from '#support/host/platform.ts'
+import { wasOnlyPreempted } from './preemption.ts'
 
 t.test('tells a thread that loses its core from one that also sleeps', { skip: lacks.proc }, async (t) => {
   const rivals = Array.from({ length: availableParallelism() + 1 }, () => new Worker('for (;;);', { eval: true }))

@@ -4,7 +4,7 @@
 //
 // Rejected: the count of block reads, which FUSE and NFS do not raise, and RWF_NOWAIT, which they need not support.
 
-import { threadSwitches } from './libc.js'
+import { threadSwitches } from './libc.ts'
 
 let last: ReturnType<typeof threadSwitches>
 

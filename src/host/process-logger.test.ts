@@ -2,14 +2,14 @@ import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { LogOutputFailed } from './log-outputs.js'
-import { LogSampler } from './log-sampler.js'
-import { FineWallClock, formatLogTime } from './log-time.js'
-import type { LogLevel } from './journald.js'
-import { loggerForOutputs, openLogger } from './process-logger.js'
-import { temporaryDirectory } from '#support/host.js'
-import { hasMode } from '#support/host/platform.js'
-import { matches, throws } from '#support/match.js'
+import { LogOutputFailed } from './log-outputs.ts'
+import { LogSampler } from './log-sampler.ts'
+import { FineWallClock, formatLogTime } from './log-time.ts'
+import type { LogLevel } from './journald.ts'
+import { loggerForOutputs, openLogger } from './process-logger.ts'
+import { temporaryDirectory } from '#support/host.ts'
+import { hasMode } from '#support/host/platform.ts'
+import { matches, throws } from '#support/match.ts'
 
 class Memory {
   text = ''
@@ -165,7 +165,7 @@ t.test("appends to files, which others may read; a missing directory gives etcd'
 })
 
 t.test('a logger without outputs writes nothing', async (t) => {
-  const door = new URL('index.js', import.meta.url).href
+  const door = new URL('index.ts', import.meta.url).href
   const script = `
     import { openLogger } from ${JSON.stringify(door)}
     const logger = openLogger({ level: 'info', format: 'json', outputs: [], rotation: undefined })

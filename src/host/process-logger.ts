@@ -2,13 +2,13 @@
 // with tabs.
 
 import pino from 'pino'
-import { hexId, withoutSecrets } from '../base/index.js'
-import type { LogFields, Logger } from '../env/index.js'
-import type { LogLevel } from './journald.js'
-import { LogSampler } from './log-sampler.js'
-import { FineWallClock, formatLogTime } from './log-time.js'
-import { type LogOutput, openOutput } from './log-outputs.js'
-import type { RotationOptions } from './rotating-file.js'
+import { hexId, withoutSecrets } from '../base/index.ts'
+import type { LogFields, Logger } from '../env/index.ts'
+import type { LogLevel } from './journald.ts'
+import { LogSampler } from './log-sampler.ts'
+import { FineWallClock, formatLogTime } from './log-time.ts'
+import { type LogOutput, openOutput } from './log-outputs.ts'
+import type { RotationOptions } from './rotating-file.ts'
 
 export interface LoggingOptions {
   readonly level: LogLevel

@@ -1,8 +1,8 @@
 import { spawnSync } from 'node:child_process'
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { silentLogger } from '../env/index.js'
-import { warnOfHostLimits } from './process-setup.js'
+import { matches } from '#support/match.ts'
+import { silentLogger } from '../env/index.ts'
+import { warnOfHostLimits } from './process-setup.ts'
 
 const warningsWith = (ofUser: string, ofSlice: string): unknown[] => {
   const files: Record<string, string> = {
@@ -28,7 +28,7 @@ t.test('warns of too few threads, whether the user or a cgroup has the limit', a
 
 t.test('a warning of Node.js becomes one log record, and no plain text', async (t) => {
   const code = `
-    import { EARLY_LOGGING, logRuntimeWarnings, openLogger } from ${JSON.stringify(new URL('index.js', import.meta.url))}
+    import { EARLY_LOGGING, logRuntimeWarnings, openLogger } from ${JSON.stringify(new URL('index.ts', import.meta.url))}
     setTimeout(() => undefined, 2 ** 40)
     logRuntimeWarnings(openLogger(EARLY_LOGGING))`
   const { stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', code], { encoding: 'utf8' })

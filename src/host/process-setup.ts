@@ -3,12 +3,12 @@
 import { createRequire } from 'node:module'
 import { basename } from 'node:path'
 import { isatty } from 'node:tty'
-import { embeddedFiles, startPoisoning } from '../base/index.js'
-import type { Logger } from '../env/index.js'
-import { cgroupLimit } from './cgroup.js'
-import { setThreadName, wasSignalActionSet } from './libc.js'
-import { invokedName, readText } from './machine.js'
-import { ignoredNodeOptions } from './node-options.js'
+import { embeddedFiles, startPoisoning } from '../base/index.ts'
+import type { Logger } from '../env/index.ts'
+import { cgroupLimit } from './cgroup.ts'
+import { setThreadName, wasSignalActionSet } from './libc.ts'
+import { invokedName, readText } from './machine.ts'
+import { ignoredNodeOptions } from './node-options.ts'
 
 /** Threads that a member needs, plus a margin. Node.js and LevelDB abort silently if they cannot create a thread. */
 const THREADS_NEEDED = 16

@@ -1,8 +1,8 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { processStartTime } from './process-start.js'
-import { temporaryDirectory } from '#support/host.js'
+import { processStartTime } from './process-start.ts'
+import { temporaryDirectory } from '#support/host.ts'
 
 const skip = process.platform === 'win32' && 'the stand-in for PowerShell is a shell script'
 

@@ -13,10 +13,10 @@ import {
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import t from 'tap'
-import { RotatingFile, type RotationOptions } from './rotating-file.js'
-import { temporaryDirectory } from '#support/host.js'
-import { hasMode, lacks } from '#support/host/platform.js'
-import { containing, matches } from '#support/match.js'
+import { RotatingFile, type RotationOptions } from './rotating-file.ts'
+import { temporaryDirectory } from '#support/host.ts'
+import { hasMode, lacks } from '#support/host/platform.ts'
+import { containing, matches } from '#support/match.ts'
 
 const options = (changes: Partial<RotationOptions> = {}): RotationOptions => ({
   maxSizeBytes: 10,

@@ -15,8 +15,8 @@ import { open, readdir, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { basename, dirname, extname, join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { createGzip } from 'node:zlib'
-import { SerialQueue, asError } from '../base/index.js'
-import { copyAccess, copyAccessSync } from './file-access.js'
+import { SerialQueue, asError } from '../base/index.ts'
+import { copyAccess, copyAccessSync } from './file-access.ts'
 
 export interface RotationOptions {
   readonly maxSizeBytes: number

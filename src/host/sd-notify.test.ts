@@ -1,12 +1,12 @@
 import { join } from 'node:path'
 import t from 'tap'
-import { until } from '#support/base.js'
-import { temporaryDirectory } from '#support/host.js'
-import { DatagramReceiver, missingDatagrams as skip } from '#support/host/datagrams.js'
-import { throws } from '#support/match.js'
-import { silentLogger } from '../env/index.js'
-import { datagramSocket } from './libc.js'
-import { notifyReady } from './sd-notify.js'
+import { until } from '#support/base.ts'
+import { temporaryDirectory } from '#support/host.ts'
+import { DatagramReceiver, missingDatagrams as skip } from '#support/host/datagrams.ts'
+import { throws } from '#support/match.ts'
+import { silentLogger } from '../env/index.ts'
+import { datagramSocket } from './libc.ts'
+import { notifyReady } from './sd-notify.ts'
 
 const recording = () => {
   const lines: string[] = []

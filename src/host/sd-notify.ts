@@ -2,9 +2,9 @@
 
 import { spawn } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { errorCode } from '../base/index.js'
-import type { Logger } from '../env/index.js'
-import { type DatagramSocket, datagramSocket } from './libc.js'
+import { errorCode } from '../base/index.ts'
+import type { Logger } from '../env/index.ts'
+import { type DatagramSocket, datagramSocket } from './libc.ts'
 
 /** Time limit of the notification. */
 const LIMIT_MS = 5_000

@@ -1,9 +1,9 @@
 import { spawn } from 'node:child_process'
 import t from 'tap'
-import { silentLogger } from '../env/index.js'
-import { type ProcessControl, onStopSignal } from './signals.js'
-import { systemClock } from './system-clock.js'
-import { lacks } from '#support/host/platform.js'
+import { silentLogger } from '../env/index.ts'
+import { type ProcessControl, onStopSignal } from './signals.ts'
+import { systemClock } from './system-clock.ts'
+import { lacks } from '#support/host/platform.ts'
 
 const recording = () => {
   const lines: string[] = []
@@ -89,7 +89,7 @@ t.test('undoing onStopSignal removes its listeners', async (t) => {
 })
 
 t.test('a real process ends by the signal', { skip: lacks.signals }, async (t) => {
-  const door = new URL('index.js', import.meta.url).href
+  const door = new URL('index.ts', import.meta.url).href
   const script = `
     import { onStopSignal, systemClock } from ${JSON.stringify(door)}
     const alive = setInterval(() => {}, 1000)

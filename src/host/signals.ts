@@ -1,6 +1,6 @@
 // Handles stop signals, and ends the process.
 
-import type { Logger } from '../env/index.js'
+import type { Logger } from '../env/index.ts'
 
 /** The parts of `process` needed here, so that tests can replace them. */
 export interface ProcessControl {

@@ -1,6 +1,6 @@
 import t from 'tap'
-import type { Timer } from '../env/index.js'
-import { systemClock } from './system-clock.js'
+import type { Timer } from '../env/index.ts'
+import { systemClock } from './system-clock.ts'
 
 t.test('provides monotonic time, timers, and turns of the event loop', async (t) => {
   const before = systemClock.monotonicMs()

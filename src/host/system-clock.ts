@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../env/index.js'
+import type { Clock, Timer } from '../env/index.ts'
 
 /** Maximum delay of Node.js timers; longer ones would fire at once. */
 const DELAY_MAX_MS = 2 ** 31 - 1

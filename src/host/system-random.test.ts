@@ -1,5 +1,5 @@
 import t from 'tap'
-import { systemRandom } from './system-random.js'
+import { systemRandom } from './system-random.ts'
 
 t.test('random numbers stay within their bounds', async (t) => {
   const seen = new Set(Array.from({ length: 200 }, () => systemRandom.below(3)))

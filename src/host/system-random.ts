@@ -1,5 +1,5 @@
 import { randomBytes, randomInt } from 'node:crypto'
-import type { Random } from '../env/index.js'
+import type { Random } from '../env/index.ts'
 
 /** Random numbers of the operating system, so that ids and election timeouts of members do not coincide. */
 export const systemRandom: Random = {

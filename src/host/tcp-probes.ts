@@ -2,7 +2,7 @@
 // an outage of ten seconds would end an idle connection.
 
 import type { Socket } from 'node:net'
-import { setTcpProbes } from './libc.js'
+import { setTcpProbes } from './libc.ts'
 
 /** Idle time before the first probe. etcd uses this value for accepted connections and for those to its peers. */
 const IDLE_MS = 30_000

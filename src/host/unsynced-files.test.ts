@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import type { FileHandle, FileSystem } from '../env/index.js'
-import { nodeFileSystem } from './file-system.js'
-import { temporaryDirectory } from '#support/host.js'
-import { unsyncedFileSystem } from './unsynced-files.js'
+import type { FileHandle, FileSystem } from '../env/index.ts'
+import { nodeFileSystem } from './file-system.ts'
+import { temporaryDirectory } from '#support/host.ts'
+import { unsyncedFileSystem } from './unsynced-files.ts'
 
 /** Records all sync operations. */
 const counting = (files: FileSystem) => {

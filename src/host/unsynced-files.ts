@@ -1,7 +1,7 @@
 // File system for --unsafe-no-fsync: all writes stay in the page cache, so a crash of the machine loses acknowledged
 // data.
 
-import type { FileHandle, FileSystem } from '../env/index.js'
+import type { FileHandle, FileSystem } from '../env/index.ts'
 
 /**
  * Returns `files` without any sync. Order and atomicity of renames stay: only a crash of the machine makes a

@@ -3,9 +3,9 @@
 import { performance } from 'node:perf_hooks'
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { trimHeap } from './libc.js'
-import { readText } from './machine.js'
-import { Generations } from './v8-settings.js'
+import { trimHeap } from './libc.ts'
+import { readText } from './machine.ts'
+import { Generations } from './v8-settings.ts'
 
 export interface Heap {
   nowMs(): number

@@ -2,10 +2,10 @@ import { url } from 'node:inspector'
 import { gunzipSync } from 'node:zlib'
 import { Profile } from 'pprof-format'
 import t from 'tap'
-import { HandClock } from '#support/env.js'
-import type { ProfileKind } from '../env/index.js'
-import { V8Heap } from './v8-heap.js'
-import { loadProfiler, profilePauseMs } from './v8-profiler.js'
+import { HandClock } from '#support/env.ts'
+import type { ProfileKind } from '../env/index.ts'
+import { V8Heap } from './v8-heap.ts'
+import { loadProfiler, profilePauseMs } from './v8-profiler.ts'
 
 const MIB = 2 ** 20
 const clock = new HandClock({ turns: 'process' })

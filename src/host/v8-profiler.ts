@@ -2,9 +2,9 @@
 
 import type { Profiler as Cpu, HeapProfiler, Session } from 'node:inspector'
 import { getHeapStatistics } from 'node:v8'
-import { type Clock, type ProfileKind, type Profiler, type ProfileRecording, schedulerOf } from '../env/index.js'
-import { cpuLimit } from './machine.js'
-import { CPU_PERIOD_US, type FindSource, HEAP_PERIOD_BYTES, PprofWriter } from './pprof-writer.js'
+import { type Clock, type ProfileKind, type Profiler, type ProfileRecording, schedulerOf } from '../env/index.ts'
+import { cpuLimit } from './machine.ts'
+import { CPU_PERIOD_US, type FindSource, HEAP_PERIOD_BYTES, PprofWriter } from './pprof-writer.ts'
 
 /**
  * Time for which a profile blocks the event loop, measured on the reference machine (one virtual core of a server). It

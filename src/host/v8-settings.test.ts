@@ -1,6 +1,6 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import t from 'tap'
-import { growthFactor } from './v8-settings.js'
+import { growthFactor } from './v8-settings.ts'
 
 const MIB = 1024 * 1024
 
@@ -9,7 +9,7 @@ const MIB = 1024 * 1024
  * for something.
  */
 function largestYoungGeneration(isBounded: boolean, nodeOptions = ''): number {
-  const url = new URL('./v8-settings.js', import.meta.url).href
+  const url = new URL('./v8-settings.ts', import.meta.url).href
   const script = `
     import { getHeapSpaceStatistics } from 'node:v8'
     import { Generations, afterCollections } from ${JSON.stringify(url)}
@@ -33,8 +33,8 @@ function largestYoungGeneration(isBounded: boolean, nodeOptions = ''): number {
 
 t.test('reports that V8 marks, from the start of a full collection in steps until its end', async (t) => {
   const script = `
-    import { V8Heap } from ${JSON.stringify(new URL('./v8-heap.js', import.meta.url).href)}
-    import { afterCollections } from ${JSON.stringify(new URL('./v8-settings.js', import.meta.url).href)}
+    import { V8Heap } from ${JSON.stringify(new URL('./v8-heap.ts', import.meta.url).href)}
+    import { afterCollections } from ${JSON.stringify(new URL('./v8-settings.ts', import.meta.url).href)}
     // So many objects take more than one turn to mark.
     globalThis.kept = Array.from({ length: 1e6 }, (_, i) => ({ i }))
     const heap = new V8Heap()
@@ -74,7 +74,7 @@ function growthFlags(percents: readonly number[], nodeFlags: readonly string[] =
   const script = `
     import { syncBuiltinESMExports } from 'node:module'
     import v8 from 'node:v8'
-    import { Generations } from ${JSON.stringify(new URL('./v8-settings.js', import.meta.url).href)}
+    import { Generations } from ${JSON.stringify(new URL('./v8-settings.ts', import.meta.url).href)}
     const { setFlagsFromString } = v8
     v8.setFlagsFromString = (flag) => (console.log(flag), setFlagsFromString(flag))
     syncBuiltinESMExports()
@@ -92,7 +92,7 @@ t.test("the old generation's growth is passed on to V8, unless a flag sets it", 
 })
 
 t.test('V8 accepts the fixed flags', async (t) => {
-  const door = new URL('index.js', import.meta.url).href
+  const door = new URL('index.ts', import.meta.url).href
   const script = `import * as host from ${JSON.stringify(door)}; host.disablePretenuring(); host.delayTurboFan(0.25)`
   const { status, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', script], { encoding: 'utf8' })
   t.equal(status, 0)

@@ -1,7 +1,7 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { compressed, framed } from '#support/kubernetes.js'
-import { decompressed } from './compression.js'
+import { seededRandom } from '#support/base.ts'
+import { compressed, framed } from '#support/kubernetes.ts'
+import { decompressed } from './compression.ts'
 
 const BYTES_MAX = 1472 * 1024
 const isUnread = (value: Uint8Array): boolean => decompressed(value) === value

@@ -8,7 +8,7 @@
 //   9              none: the object. DEFLATE: the object's length as a varint, then a raw stream (RFC 1951)
 
 import { inflateRawSync } from 'node:zlib'
-import { startsWith } from './wire.js'
+import { startsWith } from './wire.ts'
 
 export interface CompressionFrame {
   readonly isDeflated: boolean

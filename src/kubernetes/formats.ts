@@ -1,9 +1,9 @@
 // Recognises values that Kubernetes wrote, even if they cannot be decoded.
 
-import { keyOf } from '../base/index.js'
-import { decompressed, isCompressed } from './compression.js'
-import { readMetadata } from './metadata.js'
-import { isEncrypted, isProtobuf, startsWith } from './wire.js'
+import { keyOf } from '../base/index.ts'
+import { decompressed, isCompressed } from './compression.ts'
+import { readMetadata } from './metadata.ts'
+import { isEncrypted, isProtobuf, startsWith } from './wire.ts'
 
 /** The tag of self-described CBOR (RFC 8949, section 3.4.6), which other programs use too. */
 const CBOR_TAG = Uint8Array.of(0xd9, 0xd9, 0xf7)

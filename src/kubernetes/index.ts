@@ -1,10 +1,10 @@
 // Decodes the objects that Kubernetes stores, without I/O. The code beyond reading metadata is loaded on first use.
 
-import type { DescribeOptions, ValueDescription } from './readable.js'
+import type { DescribeOptions, ValueDescription } from './readable.ts'
 
-export { parseCompressionFrame } from './compression.js'
-export { hasKubernetesMagic, isKubernetesValue, whyUnreadable } from './formats.js'
-export { managerOfChange, readMetadata } from './metadata.js'
+export { parseCompressionFrame } from './compression.ts'
+export { hasKubernetesMagic, isKubernetesValue, whyUnreadable } from './formats.ts'
+export { managerOfChange, readMetadata } from './metadata.ts'
 export {
   ResourceDirectory,
   type StoredObject,
@@ -12,9 +12,9 @@ export {
   resourceDirectoryOf,
   objectKey,
   storedObjectOf,
-} from './storage-keys.js'
-export { type ObjectBindings, readObjectBindings } from './object-bindings.js'
-export { isEncrypted } from './wire.js'
+} from './storage-keys.ts'
+export { type ObjectBindings, readObjectBindings } from './object-bindings.ts'
+export { isEncrypted } from './wire.ts'
 
 /**
  * Formats any value for display; a Kubernetes object as `kubectl get -o yaml` prints it. The text has no control
@@ -24,18 +24,18 @@ export const describeValue = async (
   key: Uint8Array,
   value: Uint8Array,
   options: DescribeOptions,
-): Promise<ValueDescription> => (await import('./readable.js')).describeValue(key, value, options)
+): Promise<ValueDescription> => (await import('./readable.ts')).describeValue(key, value, options)
 
 /**
  * Formats a value as a YAML document that parses back to the object, text or bytes. A Kubernetes object that cannot be
  * decoded becomes a YAML comment. Safe for a terminal, like `describeValue`.
  */
 export const yamlOfValue = async (key: Uint8Array, value: Uint8Array, options: DescribeOptions): Promise<string> =>
-  (await import('./readable.js')).yamlOfValue(key, value, options)
+  (await import('./readable.ts')).yamlOfValue(key, value, options)
 
 /**
  * Returns a unified diff of two texts of `describeValue`: lines that start with `+`, `-`, a space, or `@@ line N`.
  * An empty text has no lines. The work is bounded: where too much has changed, the diff is not the shortest.
  */
 export const diffLines = async (before: string, after: string): Promise<string[]> =>
-  (await import('./readable.js')).diffLines(before, after)
+  (await import('./readable.ts')).diffLines(before, after)

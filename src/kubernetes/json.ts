@@ -1,6 +1,6 @@
 // Decodes JSON. `JSON.parse` alone would round integers beyond 2^53, which custom resources may hold.
 
-import type { DecodeBudget, Mapping, DecodedValue } from './decoded-value.js'
+import type { DecodeBudget, Mapping, DecodedValue } from './decoded-value.ts'
 
 /** @throws SyntaxError TooComplex */
 export function decodeJson(text: string, budget: DecodeBudget, startDepth = 0): DecodedValue {

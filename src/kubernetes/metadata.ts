@@ -1,10 +1,10 @@
 // Reads the metadata of a stored object. Its protobuf field numbers are the same for every kind, so no schema is
 // needed.
 
-import { bufferOf, keyOf, recordOf } from '../base/index.js'
-import { MalformedMessage } from '../proto/index.js'
-import { decompressed } from './compression.js'
-import { WireMessage, readEnvelope } from './wire.js'
+import { bufferOf, keyOf, recordOf } from '../base/index.ts'
+import { MalformedMessage } from '../proto/index.ts'
+import { decompressed } from './compression.ts'
+import { WireMessage, readEnvelope } from './wire.ts'
 
 /** Metadata of a Kubernetes object. Missing strings are empty. All strings come from users, and are untrusted. */
 export interface ObjectMetadata {

@@ -1,11 +1,11 @@
 // Reads what ties an object to others besides its owner references: volumes, addresses and node ports.
 
-import { type Key, bufferOf, recordOf } from '../base/index.js'
-import { MalformedMessage } from '../proto/index.js'
-import { decompressed } from './compression.js'
-import { arrayOrEmpty, stringOrEmpty } from './metadata.js'
-import { ResourceDirectory, objectKey } from './storage-keys.js'
-import { WireMessage, readEnvelope } from './wire.js'
+import { type Key, bufferOf, recordOf } from '../base/index.ts'
+import { MalformedMessage } from '../proto/index.ts'
+import { decompressed } from './compression.ts'
+import { arrayOrEmpty, stringOrEmpty } from './metadata.ts'
+import { ResourceDirectory, objectKey } from './storage-keys.ts'
+import { WireMessage, readEnvelope } from './wire.ts'
 
 export interface ObjectBindings {
   /** Key of the volume to which a PersistentVolumeClaim is bound. */

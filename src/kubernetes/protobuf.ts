@@ -1,12 +1,12 @@
 // Decodes an object in protobuf to the tree that the API server would send as JSON.
 
 import { isUtf8 } from 'node:buffer'
-import { bufferOf, formatDuration } from '../base/index.js'
-import { MalformedMessage } from '../proto/index.js'
-import { decodeJson } from './json.js'
-import { type Field, type Schema, UNKNOWN_KIND, schemaOf } from './schema.js'
-import { DecodeBudget, type Mapping, type DecodedValue } from './decoded-value.js'
-import { type Envelope, WireMessage, type WireValue } from './wire.js'
+import { bufferOf, formatDuration } from '../base/index.ts'
+import { MalformedMessage } from '../proto/index.ts'
+import { decodeJson } from './json.ts'
+import { type Field, type Schema, UNKNOWN_KIND, schemaOf } from './schema.ts'
+import { DecodeBudget, type Mapping, type DecodedValue } from './decoded-value.ts'
+import { type Envelope, WireMessage, type WireValue } from './wire.ts'
 
 const VARINTS: ReadonlySet<string> = new Set(['bool', 'int32', 'int64'])
 const DOUBLE_BYTES = 8

@@ -5,13 +5,13 @@ import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
 import { parse, parseAllDocuments } from 'yaml'
-import { seededRandom } from '#support/base.js'
-import { compressed, framed, inCbor } from '#support/kubernetes.js'
-import { containing, matches } from '#support/match.js'
-import { putVarint } from '../base/index.js'
-import { SCHEMAS } from './generated/schemas.js'
-import { describeValue, diffLines, managerOfChange, readMetadata, yamlOfValue } from './index.js'
-import { schemaOf } from './schema.js'
+import { seededRandom } from '#support/base.ts'
+import { compressed, framed, inCbor } from '#support/kubernetes.ts'
+import { containing, matches } from '#support/match.ts'
+import { putVarint } from '../base/index.ts'
+import { SCHEMAS } from './generated/schemas.ts'
+import { describeValue, diffLines, managerOfChange, readMetadata, yamlOfValue } from './index.ts'
+import { schemaOf } from './schema.ts'
 
 interface Sample {
   readonly key: string
@@ -20,7 +20,7 @@ interface Sample {
   readonly yaml: string
 }
 
-const samples = readFileSync(join(import.meta.dirname, '../../src/kubernetes/testdata/samples.jsonl'), 'utf8')
+const samples = readFileSync(join(import.meta.dirname, 'testdata/samples.jsonl'), 'utf8')
   .trim()
   .split('\n')
   .map((line) => JSON.parse(line) as Sample)

@@ -1,20 +1,20 @@
 // Formats stored values for display. This file and its imports are loaded on demand, not when a server starts.
 
 import { isUtf8 } from 'node:buffer'
-import { bufferOf, keyOf, printableValue } from '../base/index.js'
-import { MalformedMessage } from '../proto/index.js'
-import { decompressed } from './compression.js'
-import { hasKubernetesMagic, isKubernetesValue, isSecretKey, whyUnreadable } from './formats.js'
-import { decodeJson } from './json.js'
-import { readMetadata } from './metadata.js'
-import { decodeProtobuf } from './protobuf.js'
-import { isSecret, secretPlaceholder, maskedSecret } from './secrets.js'
-import { convertToServedForm } from './served.js'
-import { DecodeBudget, type Mapping, TooComplex } from './decoded-value.js'
-import { isEncrypted, isProtobuf, readEnvelope } from './wire.js'
-import { yamlOf, yamlOfText } from './yaml.js'
+import { bufferOf, keyOf, printableValue } from '../base/index.ts'
+import { MalformedMessage } from '../proto/index.ts'
+import { decompressed } from './compression.ts'
+import { hasKubernetesMagic, isKubernetesValue, isSecretKey, whyUnreadable } from './formats.ts'
+import { decodeJson } from './json.ts'
+import { readMetadata } from './metadata.ts'
+import { decodeProtobuf } from './protobuf.ts'
+import { isSecret, secretPlaceholder, maskedSecret } from './secrets.ts'
+import { convertToServedForm } from './served.ts'
+import { DecodeBudget, type Mapping, TooComplex } from './decoded-value.ts'
+import { isEncrypted, isProtobuf, readEnvelope } from './wire.ts'
+import { yamlOf, yamlOfText } from './yaml.ts'
 
-export { diffLines } from './diff.js'
+export { diffLines } from './diff.ts'
 
 export interface DescribeOptions {
   readonly showSecrets: boolean

@@ -6,7 +6,7 @@
 //          another package; then marks
 //   marks  `*` a pointer, shown also if it points to zero; `!` shown also if empty; `?` omitted if null
 
-import { SCHEMAS } from './generated/schemas.js'
+import { SCHEMAS } from './generated/schemas.ts'
 
 export interface Field {
   readonly name: string

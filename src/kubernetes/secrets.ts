@@ -1,8 +1,8 @@
 // Masks a Secret. Tools keep copies of its data in annotations, in any encoding, so only listed fields are shown.
 
 import { createHmac, randomBytes } from 'node:crypto'
-import type { Mapping, DecodedValue } from './decoded-value.js'
-import { yamlOf } from './yaml.js'
+import type { Mapping, DecodedValue } from './decoded-value.ts'
+import { yamlOf } from './yaml.ts'
 
 /**
  * What may be shown of a value. `true` shows a scalar. A map shows a mapping's keys, and gives the rules for its

@@ -1,6 +1,6 @@
 // The changes that the API server makes to current objects between reading and serving them.
 
-import type { Mapping, DecodedValue } from './decoded-value.js'
+import type { Mapping, DecodedValue } from './decoded-value.ts'
 
 /**
  * CRD fields that v1beta1 keeps in `spec` if all versions share them, with the names that v1 gives them per version.

@@ -1,10 +1,10 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { compressed, framed, inCbor } from '#support/kubernetes.js'
-import { matches } from '#support/match.js'
-import type { Key } from '../base/index.js'
-import { ResourceDirectory, directoriesOfKind, storedObjectOf } from './storage-keys.js'
-import { readObjectBindings } from './object-bindings.js'
+import { seededRandom } from '#support/base.ts'
+import { compressed, framed, inCbor } from '#support/kubernetes.ts'
+import { matches } from '#support/match.ts'
+import type { Key } from '../base/index.ts'
+import { ResourceDirectory, directoriesOfKind, storedObjectOf } from './storage-keys.ts'
+import { readObjectBindings } from './object-bindings.ts'
 
 const field = (number: number, ...parts: (string | Buffer)[]): Buffer => {
   const bytes = Buffer.concat(parts.map((part) => Buffer.from(part)))

@@ -6,10 +6,10 @@
 //   /registry/  example.com/widgets/            shop/      blue      a custom resource
 //   /registry/  namespaces/                                shop
 
-import { type Key, keyOf } from '../base/index.js'
-import { decompressed } from './compression.js'
-import { hasKubernetesMagic } from './formats.js'
-import { type ObjectMetadata, readMetadata } from './metadata.js'
+import { type Key, keyOf } from '../base/index.ts'
+import { decompressed } from './compression.ts'
+import { hasKubernetesMagic } from './formats.ts'
+import { type ObjectMetadata, readMetadata } from './metadata.ts'
 
 export interface StoredObject {
   /** `--etcd-prefix` of the API server, with a slash at its end. */

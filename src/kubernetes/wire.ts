@@ -3,8 +3,8 @@
 //   1  typeMeta   1 apiVersion, 2 kind
 //   2  raw        the object, whose field 1 is its ObjectMeta
 
-import { EMPTY_BYTES, bufferOf } from '../base/index.js'
-import { MalformedMessage, Reader } from '../proto/index.js'
+import { EMPTY_BYTES, bufferOf } from '../base/index.ts'
+import { MalformedMessage, Reader } from '../proto/index.ts'
 
 /** One occurrence of a field: a number, or borrowed bytes. */
 export type WireValue = bigint | Uint8Array

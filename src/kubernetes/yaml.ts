@@ -5,7 +5,7 @@
 // The package `yaml` takes five times as long, and cannot stop at a size: for a deeply nested value of 200 KB, it needs
 // 19 s and 1 GB before the result can be refused.
 
-import { type Mapping, TooComplex, type DecodedValue } from './decoded-value.js'
+import { type Mapping, TooComplex, type DecodedValue } from './decoded-value.ts'
 
 /** Maximum length of an object's YAML. For a longer one, a short note is shown instead. */
 const CHARACTERS_MAX = 16 * 1024 * 1024

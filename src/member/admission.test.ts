@@ -1,11 +1,11 @@
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { type Steps, runStepsToEnd } from '../core/mvcc/index.js'
-import type { Status } from '../env/index.js'
-import { errors, etcdserverpb } from '../proto/index.js'
-import { MetricsRegistry } from '../telemetry/metrics/index.js'
-import { Admission, type AdmissionGuards, isUnfinishedCheck } from './admission.js'
-import { storageGuards } from './own-guards.js'
+import { matches } from '#support/match.ts'
+import { type Steps, runStepsToEnd } from '../core/mvcc/index.ts'
+import type { Status } from '../env/index.ts'
+import { errors, etcdserverpb } from '../proto/index.ts'
+import { MetricsRegistry } from '../telemetry/metrics/index.ts'
+import { Admission, type AdmissionGuards, isUnfinishedCheck } from './admission.ts'
+import { storageGuards } from './own-guards.ts'
 
 function setup(guards: AdmissionGuards) {
   const metrics = new MetricsRegistry(new Map())

@@ -26,9 +26,9 @@
 //
 // The request timeout ends every wait.
 
-import type { Steps } from '../core/mvcc/index.js'
-import type { Caller, Counter, EventHistory, Gauge, LabelledMetrics, Status } from '../env/index.js'
-import { errors, type etcdserverpb } from '../proto/index.js'
+import type { Steps } from '../core/mvcc/index.ts'
+import type { Caller, Counter, EventHistory, Gauge, LabelledMetrics, Status } from '../env/index.ts'
+import { errors, type etcdserverpb } from '../proto/index.ts'
 
 /** The reasons for not admitting a write, and whether the write is then refused or waits. */
 const REASONS = {

@@ -3,12 +3,12 @@
 // Hot calls take waiter objects instead of returning promises, which would cost an allocation per request. A waiter is
 // called exactly once, possibly before the call that took it returns, and also after its client has gone.
 
-import type { Index, Key, LeaseId, MemberId, Term } from '../base/index.js'
-import type { ApplyOutcome } from '../core/apply/index.js'
-import type { ServerCall, Caller, LogEntry, Status, Requester } from '../env/index.js'
-import type { Steps, WatchSink } from '../core/mvcc/index.js'
-import type { etcdserverpb, quoratepb, quoratepeer, raftpb } from '../proto/index.js'
-import type { RenewalBacklog } from './leases/renewal-backlog.js'
+import type { Index, Key, LeaseId, MemberId, Term } from '../base/index.ts'
+import type { ApplyOutcome } from '../core/apply/index.ts'
+import type { ServerCall, Caller, LogEntry, Status, Requester } from '../env/index.ts'
+import type { Steps, WatchSink } from '../core/mvcc/index.ts'
+import type { etcdserverpb, quoratepb, quoratepeer, raftpb } from '../proto/index.ts'
+import type { RenewalBacklog } from './leases/renewal-backlog.ts'
 
 /** Observes requests on their way through the log. Runs for every write, so all calls must be cheap. */
 export interface MemberObserver {

@@ -1,6 +1,6 @@
 // Identification of callers, logins, and passwords in the log.
 import t from 'tap'
-import { type ApplyOutcome, RowBuffer } from '../core/apply/index.js'
+import { type ApplyOutcome, RowBuffer } from '../core/apply/index.ts'
 import {
   AuthStore,
   type TokenIdentity,
@@ -9,13 +9,13 @@ import {
   addUser,
   enableAuth,
   grantRole,
-} from '../core/auth/index.js'
-import { ANONYMOUS, type ServerCall, type Caller, type Status, UNKNOWN, silentLogger } from '../env/index.js'
-import { errors, etcdserverpb } from '../proto/index.js'
-import { AuthCalls } from './auth-calls.js'
-import type { ReadWaiter } from './api.js'
-import { HandClock } from '#support/env.js'
-import { matches } from '#support/match.js'
+} from '../core/auth/index.ts'
+import { ANONYMOUS, type ServerCall, type Caller, type Status, UNKNOWN, silentLogger } from '../env/index.ts'
+import { errors, etcdserverpb } from '../proto/index.ts'
+import { AuthCalls } from './auth-calls.ts'
+import type { ReadWaiter } from './api.ts'
+import { HandClock } from '#support/env.ts'
+import { matches } from '#support/match.ts'
 
 const make = <T extends object>(type: new () => T, fields: Partial<T>): T => Object.assign(new type(), fields)
 

@@ -2,7 +2,7 @@
 // the log.
 
 import { createHash } from 'node:crypto'
-import { type ApplyOutcome, refusedOutcome } from '../core/apply/index.js'
+import { type ApplyOutcome, refusedOutcome } from '../core/apply/index.ts'
 import {
   type AuthStore,
   PasswordRefused,
@@ -11,7 +11,7 @@ import {
   isEmptyHash,
   isEmptyPassword,
   keepsWiderPermission,
-} from '../core/auth/index.js'
+} from '../core/auth/index.ts'
 import {
   ANONYMOUS,
   type ServerCall,
@@ -22,12 +22,12 @@ import {
   UNKNOWN,
   type Requester,
   markExceptionsFatal,
-} from '../env/index.js'
-import { errors, etcdserverpb } from '../proto/index.js'
-import type { MemberAuthApi, MemberApi } from './api.js'
-import { waiterFor } from './inflight/pending-proposals.js'
-import type { ReadBarrier } from './inflight/read-barrier.js'
-import type { LoginParts } from './member-parts.js'
+} from '../env/index.ts'
+import { errors, etcdserverpb } from '../proto/index.ts'
+import type { MemberAuthApi, MemberApi } from './api.ts'
+import { waiterFor } from './inflight/pending-proposals.ts'
+import type { ReadBarrier } from './inflight/read-barrier.ts'
+import type { LoginParts } from './member-parts.ts'
 
 export interface AuthHost {
   readonly authStore: AuthStore

@@ -1,9 +1,9 @@
 // Compares with etcd server/etcdserver/api/v3compactor/periodic.go and revision.go.
 import t from 'tap'
-import { errors } from '../proto/index.js'
-import { type CompactorOptions, startCompactor } from './auto-compactor.js'
-import { LogLines } from '#support/member.js'
-import { HandClock } from '#support/env.js'
+import { errors } from '../proto/index.ts'
+import { type CompactorOptions, startCompactor } from './auto-compactor.ts'
+import { LogLines } from '#support/member.ts'
+import { HandClock } from '#support/env.ts'
 
 const MINUTE = 60_000
 const HOUR = 60 * MINUTE

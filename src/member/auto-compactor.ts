@@ -1,12 +1,12 @@
 // Automatic compaction by age or by number of revisions (--auto-compaction-mode and --auto-compaction-retention; etcd
 // server/etcdserver/api/v3compactor). Runs on the leader only.
 
-import type { Clock, Logger, Timer } from '../env/index.js'
-import type { Store } from '../core/mvcc/index.js'
-import { errors } from '../proto/index.js'
-import type { LeaderTracker } from './consensus/leadership.js'
-import type { Proposer } from './inflight/proposer.js'
-import { compactionRequest } from './requests.js'
+import type { Clock, Logger, Timer } from '../env/index.ts'
+import type { Store } from '../core/mvcc/index.ts'
+import { errors } from '../proto/index.ts'
+import type { LeaderTracker } from './consensus/leadership.ts'
+import type { Proposer } from './inflight/proposer.ts'
+import { compactionRequest } from './requests.ts'
 
 export interface CompactorOptions {
   readonly clock: Clock

@@ -1,10 +1,10 @@
 import t from 'tap'
-import { AlarmSet } from '../core/apply/index.js'
-import type { MemberId } from '../base/index.js'
-import { HandClock } from '#support/env.js'
-import { errors, etcdserverpb } from '../proto/index.js'
-import { startAutoDisarm } from './auto-disarm.js'
-import { LogLines } from '#support/member.js'
+import { AlarmSet } from '../core/apply/index.ts'
+import type { MemberId } from '../base/index.ts'
+import { HandClock } from '#support/env.ts'
+import { errors, etcdserverpb } from '../proto/index.ts'
+import { startAutoDisarm } from './auto-disarm.ts'
+import { LogLines } from '#support/member.ts'
 
 const { AlarmResponse, AlarmType } = etcdserverpb
 const [SELF, OTHER, GONE] = [1n as MemberId, 2n as MemberId, 3n as MemberId]

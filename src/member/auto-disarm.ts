@@ -7,15 +7,15 @@
 // raise their own alarms too, and the cluster takes writes again when the last member has space. Otherwise the next
 // write would bring the alarm back.
 
-import type { AlarmSet, Membership } from '../core/apply/index.js'
-import { type MemberId, hexId } from '../base/index.js'
-import type { Clock, EventHistory, Logger, Timer } from '../env/index.js'
-import type { Store } from '../core/mvcc/index.js'
-import { etcdserverpb } from '../proto/index.js'
-import { repeat } from './auto-compactor.js'
-import type { Proposer } from './inflight/proposer.js'
-import type { NoSpaceAlarm } from './no-space.js'
-import { endNoSpaceRequest } from './requests.js'
+import type { AlarmSet, Membership } from '../core/apply/index.ts'
+import { type MemberId, hexId } from '../base/index.ts'
+import type { Clock, EventHistory, Logger, Timer } from '../env/index.ts'
+import type { Store } from '../core/mvcc/index.ts'
+import { etcdserverpb } from '../proto/index.ts'
+import { repeat } from './auto-compactor.ts'
+import type { Proposer } from './inflight/proposer.ts'
+import type { NoSpaceAlarm } from './no-space.ts'
+import { endNoSpaceRequest } from './requests.ts'
 
 const { NOSPACE } = etcdserverpb.AlarmType
 

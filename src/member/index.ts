@@ -20,13 +20,13 @@ export type {
   ResultWaiter,
   ClientSnapshotBlob,
   WatchRequests,
-} from './api.js'
-export type { ApplyOutcome } from '../core/apply/index.js'
-export type { WatchSink } from '../core/mvcc/index.js'
-export { type KindDurations, RequestDurations, requestTypeLabel } from './inflight/request-durations.js'
-export { type SlowBarrierTimes, readWaiterFor } from './inflight/read-barrier.js'
+} from './api.ts'
+export type { ApplyOutcome } from '../core/apply/index.ts'
+export type { WatchSink } from '../core/mvcc/index.ts'
+export { type KindDurations, RequestDurations, requestTypeLabel } from './inflight/request-durations.ts'
+export { type SlowBarrierTimes, readWaiterFor } from './inflight/read-barrier.ts'
 
-export type { CapturedState } from './state/backend-committer.js'
+export type { CapturedState } from './state/backend-committer.ts'
 export {
   type FirstStart,
   type InitialMember,
@@ -35,32 +35,32 @@ export {
   initialMembers,
   positionAfterBootstrap,
   startLog,
-} from './state/bootstrap.js'
-export { quorumOf } from './consensus/connectivity.js'
-export type { HeldVersionStorage } from './cluster/held-version.js'
-export { DataInconsistent } from './cluster/corruption-checks.js'
-export { joinWaitCode } from './cluster/joins.js'
-export { type HistoryStorage, historyOfLog } from './cluster/history.js'
-export { isPublishedVoter } from './cluster/published-voters.js'
-export { VersionTooLow } from './cluster/cluster-version.js'
-export { forceNewCluster, withoutInterruptedForce } from './state/force-new-cluster.js'
+} from './state/bootstrap.ts'
+export { quorumOf } from './consensus/connectivity.ts'
+export type { HeldVersionStorage } from './cluster/held-version.ts'
+export { DataInconsistent } from './cluster/corruption-checks.ts'
+export { joinWaitCode } from './cluster/joins.ts'
+export { type HistoryStorage, historyOfLog } from './cluster/history.ts'
+export { isPublishedVoter } from './cluster/published-voters.ts'
+export { VersionTooLow } from './cluster/cluster-version.ts'
+export { forceNewCluster, withoutInterruptedForce } from './state/force-new-cluster.ts'
 export {
   type DatabaseWrite,
   type WrittenEtcdDatabase,
   asCompletedStore,
   writeDatabaseForEtcd,
-} from './snapshot/written-etcd-database.js'
-export { type LoadedState, type LoadOptions, loadState } from './state/load-state.js'
-export { Member } from './member.js'
-export type { LoginParts, MemberOptions, MemberParts } from './member-parts.js'
-export { tokenOf } from './auth-calls.js'
-export { queryStatus, readQueryStatus } from './cluster/query-status.js'
+} from './snapshot/written-etcd-database.ts'
+export { type LoadedState, type LoadOptions, loadState } from './state/load-state.ts'
+export { Member } from './member.ts'
+export type { LoginParts, MemberOptions, MemberParts } from './member-parts.ts'
+export { tokenOf } from './auth-calls.ts'
+export { queryStatus, readQueryStatus } from './cluster/query-status.ts'
 
-export { type IncomingDatabaseFile, SnapshotUnusable } from './snapshot/snapshot-store-writer.js'
-export { buildStore } from './snapshot/copied-store.js'
-export { ClientSnapshotEnded, databaseBuckets } from './snapshot/client-snapshots.js'
+export { type IncomingDatabaseFile, SnapshotUnusable } from './snapshot/snapshot-store-writer.ts'
+export { buildStore } from './snapshot/copied-store.ts'
+export { ClientSnapshotEnded, databaseBuckets } from './snapshot/client-snapshots.ts'
 
-export type { IndexBuilder } from './snapshot/store-build.js'
+export type { IndexBuilder } from './snapshot/store-build.ts'
 export {
   type LogHasEntriesAfter,
   type OpenStore,
@@ -72,20 +72,20 @@ export {
   completeStore,
   isSamePoint,
   receivedPointOf,
-} from './snapshot/stores.js'
-export { SwitchedBackend } from './snapshot/switched-backend.js'
+} from './snapshot/stores.ts'
+export { SwitchedBackend } from './snapshot/switched-backend.ts'
 export {
   type LocalClusterRecords,
   type SurvivingLogExtent,
   type RemovalCause,
   asSuccessor,
   parseRemovalCause,
-} from './cluster/local-cluster-records.js'
-export type { MeasuredDiskSpace, DiskShortage } from './space-guard.js'
-export { SnapshotSpace } from './snapshot/snapshot-space.js'
-export { type LogEnd, asLogEnd, hasAllAcknowledgedBy, logEndOf } from './state/log-end.js'
-export type { AdmissionGuard } from './admission.js'
-export { votersNeededForPromotion } from './cluster/reconfig-checks.js'
-export { countConnectedSince } from './consensus/connectivity.js'
-export { voidRecord } from './witness/record.js'
-export type { TicketStorage } from './witness/ticket.js'
+} from './cluster/local-cluster-records.ts'
+export type { MeasuredDiskSpace, DiskShortage } from './space-guard.ts'
+export { SnapshotSpace } from './snapshot/snapshot-space.ts'
+export { type LogEnd, asLogEnd, hasAllAcknowledgedBy, logEndOf } from './state/log-end.ts'
+export type { AdmissionGuard } from './admission.ts'
+export { votersNeededForPromotion } from './cluster/reconfig-checks.ts'
+export { countConnectedSince } from './consensus/connectivity.ts'
+export { voidRecord } from './witness/record.ts'
+export type { TicketStorage } from './witness/ticket.ts'

@@ -1,7 +1,7 @@
 import t from 'tap'
-import type { Steps } from '../core/mvcc/index.js'
-import { quoratepb } from '../proto/index.js'
-import { Inspection } from './inspection.js'
+import type { Steps } from '../core/mvcc/index.ts'
+import { quoratepb } from '../proto/index.ts'
+import { Inspection } from './inspection.ts'
 
 t.test('a page of keys reports a compaction that began between its steps', async (t) => {
   const store = { compactRevision: 3, pin: () => view }

@@ -1,15 +1,15 @@
 // Reads the key index for the Inspect service. A call runs in slices, sees one revision, and covers only the keys that
 // the caller may read.
 
-import { type Key, NO_LEASE, keyOf, prefixEnd } from '../base/index.js'
-import type { Permissions } from '../core/auth/index.js'
-import type { Lessor } from '../core/lease/index.js'
-import { type KeyInterval, type PinnedView, type Steps, type Store, UsageReport } from '../core/mvcc/index.js'
-import { headerAt } from '../core/apply/index.js'
-import { type Caller, type Status, markExceptionsFatal } from '../env/index.js'
-import { errors, type quoratepb } from '../proto/index.js'
-import type { ResponseWithHeader, InspectionApi, ReportActivity, ResultWaiter } from './api.js'
-import { READ_FAILURES } from './response-reader.js'
+import { type Key, NO_LEASE, keyOf, prefixEnd } from '../base/index.ts'
+import type { Permissions } from '../core/auth/index.ts'
+import type { Lessor } from '../core/lease/index.ts'
+import { type KeyInterval, type PinnedView, type Steps, type Store, UsageReport } from '../core/mvcc/index.ts'
+import { headerAt } from '../core/apply/index.ts'
+import { type Caller, type Status, markExceptionsFatal } from '../env/index.ts'
+import { errors, type quoratepb } from '../proto/index.ts'
+import type { ResponseWithHeader, InspectionApi, ReportActivity, ResultWaiter } from './api.ts'
+import { READ_FAILURES } from './response-reader.ts'
 
 /** Limit on long-running Inspect calls at a time; further ones get "too many requests". */
 const RUNNING_MAX = 16

@@ -1,17 +1,17 @@
 // Large responses from the request to their bytes, on a backend whose fetches settle late and out of order.
 import t from 'tap'
-import { rangeQuery, type DeferredResponseRead } from '../core/apply/index.js'
-import { BLOCK_BYTES, type Key, leaseId, NO_LEASE } from '../base/index.js'
-import { type SeededRandom, hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
-import { ANONYMOUS, type Codec, type MessageSource, noMetrics, silentLogger, type Status } from '../env/index.js'
-import { HandClock } from '#support/env.js'
-import { runStepsToEnd, RangeQuery, IndexRebuilder, type Store } from '../core/mvcc/index.js'
-import { KeyIndex } from '../core/mvcc/keys/key-index.js'
-import { BYTES_PER_PAIR } from '../core/mvcc/read/pair-batch.js'
-import { PairWindow } from '../core/mvcc/read/pair-window.js'
-import { PIN_GRACE_MS } from '../core/mvcc/read/read-pins.js'
-import { commit, key, MemoryBackend, openStore } from '#support/core/mvcc.js'
-import { Model } from '#support/core/mvcc/model.js'
+import { rangeQuery, type DeferredResponseRead } from '../core/apply/index.ts'
+import { BLOCK_BYTES, type Key, leaseId, NO_LEASE } from '../base/index.ts'
+import { type SeededRandom, hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.ts'
+import { ANONYMOUS, type Codec, type MessageSource, noMetrics, silentLogger, type Status } from '../env/index.ts'
+import { HandClock } from '#support/env.ts'
+import { runStepsToEnd, RangeQuery, IndexRebuilder, type Store } from '../core/mvcc/index.ts'
+import { KeyIndex } from '../core/mvcc/keys/key-index.ts'
+import { BYTES_PER_PAIR } from '../core/mvcc/read/pair-batch.ts'
+import { PairWindow } from '../core/mvcc/read/pair-window.ts'
+import { PIN_GRACE_MS } from '../core/mvcc/read/read-pins.ts'
+import { commit, key, MemoryBackend, openStore } from '#support/core/mvcc.ts'
+import { Model } from '#support/core/mvcc/model.ts'
 import {
   closeResponse,
   encodedSize,
@@ -20,14 +20,14 @@ import {
   keyOfKeyValue,
   type KvResponse,
   lazyCodec,
-} from '../proto/index.js'
-import { SourceReader } from '../api/invoker/index.js'
-import { RangeStream } from '../api/grpc/range-stream.js'
-import { readResponseText } from '../telemetry/request-log/response-text.js'
-import { Puller } from '#support/api/invoker.js'
-import { bytes, FakeMember, make, StreamProbe } from '#support/api/grpc.js'
-import { READ_QUEUE } from './read-budget.js'
-import { Reads } from './reads.js'
+} from '../proto/index.ts'
+import { SourceReader } from '../api/invoker/index.ts'
+import { RangeStream } from '../api/grpc/range-stream.ts'
+import { readResponseText } from '../telemetry/request-log/response-text.ts'
+import { Puller } from '#support/api/invoker.ts'
+import { bytes, FakeMember, make, StreamProbe } from '#support/api/grpc.ts'
+import { READ_QUEUE } from './read-budget.ts'
+import { Reads } from './reads.ts'
 
 class LateBackend extends MemoryBackend {
   readonly held: (() => void)[] = []

@@ -1,8 +1,8 @@
 import t from 'tap'
-import { HandClock } from '#support/env.js'
-import { Lifecycle } from './lifecycle.js'
-import type { MemberLoop } from './member-loop.js'
-import type { MemberOptions, MemberParts } from './member-parts.js'
+import { HandClock } from '#support/env.ts'
+import { Lifecycle } from './lifecycle.ts'
+import type { MemberLoop } from './member-loop.ts'
+import type { MemberOptions, MemberParts } from './member-parts.ts'
 
 t.test('decides anew which entries other members need before it removes segments', async (t) => {
   const steps: string[] = []

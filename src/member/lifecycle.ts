@@ -1,19 +1,19 @@
 // Opens and closes the parts of a member in order, and runs its periodic work.
 
-import { NO_MEMBER, type Term } from '../base/index.js'
-import { type Timer, sleep } from '../env/index.js'
-import { errors } from '../proto/index.js'
-import { startCompactor } from './auto-compactor.js'
-import { startAutoDisarm } from './auto-disarm.js'
-import { advanceTicks, updatePeerConnections } from './cluster/peers.js'
-import { countConnectedSince, quorumOf } from './consensus/connectivity.js'
-import { DISK_TICK_MS } from './consensus/disk-watch.js'
-import { TickSource } from './consensus/tick-source.js'
-import { MEASURE_LAG_MS } from './inflight/replica-lag.js'
-import { LeaseKeeper } from './leases/lease-keeper.js'
-import type { MemberLoop } from './member-loop.js'
-import type { MemberOptions, MemberParts } from './member-parts.js'
-import { stopBesidePartner } from './cluster/stop-beside-partner.js'
+import { NO_MEMBER, type Term } from '../base/index.ts'
+import { type Timer, sleep } from '../env/index.ts'
+import { errors } from '../proto/index.ts'
+import { startCompactor } from './auto-compactor.ts'
+import { startAutoDisarm } from './auto-disarm.ts'
+import { advanceTicks, updatePeerConnections } from './cluster/peers.ts'
+import { countConnectedSince, quorumOf } from './consensus/connectivity.ts'
+import { DISK_TICK_MS } from './consensus/disk-watch.ts'
+import { TickSource } from './consensus/tick-source.ts'
+import { MEASURE_LAG_MS } from './inflight/replica-lag.ts'
+import { LeaseKeeper } from './leases/lease-keeper.ts'
+import type { MemberLoop } from './member-loop.ts'
+import type { MemberOptions, MemberParts } from './member-parts.ts'
+import { stopBesidePartner } from './cluster/stop-beside-partner.ts'
 
 const HOUSEKEEPING_MS = DISK_TICK_MS
 const WITNESS_CHECK_MS = 20

@@ -31,16 +31,16 @@ import {
   type StateMachineListener,
   confStateJson,
   confStateOf,
-} from '../core/apply/index.js'
-import { type Index, type MemberId, NO_INDEX, NO_MEMBER, type Term, hexId, isLowerVersion } from '../base/index.js'
-import { type LogEntry, schedulerOf } from '../env/index.js'
-import type { raftpb } from '../proto/index.js'
-import type { MemberObserver } from './api.js'
-import type { Cluster } from './cluster/cluster.js'
-import { updatePeerConnections } from './cluster/peers.js'
-import type { ApplierListener } from './consensus/applier.js'
-import type { RaftObserver } from './consensus/raft-driver.js'
-import { RequestIds } from './inflight/request-ids.js'
+} from '../core/apply/index.ts'
+import { type Index, type MemberId, NO_INDEX, NO_MEMBER, type Term, hexId, isLowerVersion } from '../base/index.ts'
+import { type LogEntry, schedulerOf } from '../env/index.ts'
+import type { raftpb } from '../proto/index.ts'
+import type { MemberObserver } from './api.ts'
+import type { Cluster } from './cluster/cluster.ts'
+import { updatePeerConnections } from './cluster/peers.ts'
+import type { ApplierListener } from './consensus/applier.ts'
+import type { RaftObserver } from './consensus/raft-driver.ts'
+import { RequestIds } from './inflight/request-ids.ts'
 import {
   type ApplyGroup,
   type ConsensusGroup,
@@ -56,10 +56,10 @@ import {
   buildSnapshotGroup,
   buildWatchPump,
   buildWriteGroup,
-} from './loop-groups.js'
-import { type MemberMetrics, memberMetrics } from './member-metrics.js'
-import type { MemberOptions, MemberParts } from './member-parts.js'
-import type { WatchPump } from './watch-pump.js'
+} from './loop-groups.ts'
+import { type MemberMetrics, memberMetrics } from './member-metrics.ts'
+import type { MemberOptions, MemberParts } from './member-parts.ts'
+import type { WatchPump } from './watch-pump.ts'
 
 /** Measuring the heap after each single update would cost a quiet member 1 % of its CPU time. */
 const UNBOUNDED_BYTES_MAX = 64 * 1024

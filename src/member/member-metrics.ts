@@ -1,4 +1,4 @@
-import { type Counter, type Gauge, type Histogram, type Metrics, exponentialBuckets } from '../env/index.js'
+import { type Counter, type Gauge, type Histogram, type Metrics, exponentialBuckets } from '../env/index.ts'
 
 /** Metrics of the member loop. Histograms that have etcd's names also have etcd's buckets. */
 export interface MemberMetrics {

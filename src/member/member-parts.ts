@@ -1,9 +1,9 @@
 // Options and parts from which a member is built.
 
-import type { WatchPumpOptions } from './watch-pump.js'
-import type { PeerSnapshotParts } from './snapshot/peer-snapshots.js'
-import type { AlarmSet, Membership } from '../core/apply/index.js'
-import type { AuthStore, HashPasswordSync, PasswordHasher, AuthTokenProvider } from '../core/auth/index.js'
+import type { WatchPumpOptions } from './watch-pump.ts'
+import type { PeerSnapshotParts } from './snapshot/peer-snapshots.ts'
+import type { AlarmSet, Membership } from '../core/apply/index.ts'
+import type { AuthStore, HashPasswordSync, PasswordHasher, AuthTokenProvider } from '../core/auth/index.ts'
 import type {
   MemoryAllowance,
   Backend,
@@ -16,25 +16,25 @@ import type {
   PlanDatabaseFile,
   Random,
   WitnessStore,
-} from '../env/index.js'
-import type { Lessor } from '../core/lease/index.js'
-import type { Store } from '../core/mvcc/index.js'
-import type { raftpb } from '../proto/index.js'
-import type { AdmissionGuards } from './admission.js'
-import type { MemberObserver } from './api.js'
-import type { LogMemory } from './consensus/start-node.js'
-import type { CommitPacing } from './state/backend-committer.js'
-import type { OpenedMemberLog } from './state/bootstrap.js'
-import type { LocalClusterRecords } from './cluster/local-cluster-records.js'
-import type { CorruptionOptions } from './cluster/corruption-checks.js'
-import type { HeldVersionStorage } from './cluster/held-version.js'
-import type { HistoryStorage } from './cluster/history.js'
-import type { SlowBarrierTimes } from './inflight/read-barrier.js'
-import type { MeasuredDiskSpace } from './space-guard.js'
-import type { LoadedState } from './state/load-state.js'
-import type { SnapshotPolicy } from './state/log-snapshots.js'
-import type { ReadAllowance } from './read-budget.js'
-import type { TicketStorage } from './witness/ticket.js'
+} from '../env/index.ts'
+import type { Lessor } from '../core/lease/index.ts'
+import type { Store } from '../core/mvcc/index.ts'
+import type { raftpb } from '../proto/index.ts'
+import type { AdmissionGuards } from './admission.ts'
+import type { MemberObserver } from './api.ts'
+import type { LogMemory } from './consensus/start-node.ts'
+import type { CommitPacing } from './state/backend-committer.ts'
+import type { OpenedMemberLog } from './state/bootstrap.ts'
+import type { LocalClusterRecords } from './cluster/local-cluster-records.ts'
+import type { CorruptionOptions } from './cluster/corruption-checks.ts'
+import type { HeldVersionStorage } from './cluster/held-version.ts'
+import type { HistoryStorage } from './cluster/history.ts'
+import type { SlowBarrierTimes } from './inflight/read-barrier.ts'
+import type { MeasuredDiskSpace } from './space-guard.ts'
+import type { LoadedState } from './state/load-state.ts'
+import type { SnapshotPolicy } from './state/log-snapshots.ts'
+import type { ReadAllowance } from './read-budget.ts'
+import type { TicketStorage } from './witness/ticket.ts'
 
 export interface MemberOptions {
   readonly name: string

@@ -11,9 +11,9 @@
 // such as its free memory. The state machine's checks come after the log, and must change the state of every member
 // alike. Permissions for keys belong to the second kind: a role may be revoked while the write is on its way.
 
-import { isKeyCheckPending } from '../core/auth/index.js'
-import { type AppliedPoint, NEWEST_ETCD_MINOR } from '../core/apply/index.js'
-import { type ClusterId, type Index, type MemberId, NO_MEMBER, type Term } from '../base/index.js'
+import { isKeyCheckPending } from '../core/auth/index.ts'
+import { type AppliedPoint, NEWEST_ETCD_MINOR } from '../core/apply/index.ts'
+import { type ClusterId, type Index, type MemberId, NO_MEMBER, type Term } from '../base/index.ts'
 import {
   type LinkProbe,
   type Caller,
@@ -24,12 +24,12 @@ import {
   type TaskQueue,
   schedulerOf,
   markExceptionsFatal,
-} from '../env/index.js'
-import { raftRequestBody, quotaCostOf, errors, etcdserverpb, type raftpb, requestKindOf } from '../proto/index.js'
-import type { Steps, WatchSink } from '../core/mvcc/index.js'
-import type { PeerStatus } from '../core/raft/index.js'
-import { isUnfinishedCheck } from './admission.js'
-import { AuthCalls } from './auth-calls.js'
+} from '../env/index.ts'
+import { raftRequestBody, quotaCostOf, errors, etcdserverpb, type raftpb, requestKindOf } from '../proto/index.ts'
+import type { Steps, WatchSink } from '../core/mvcc/index.ts'
+import type { PeerStatus } from '../core/raft/index.ts'
+import { isUnfinishedCheck } from './admission.ts'
+import { AuthCalls } from './auth-calls.ts'
 import type {
   HashKvResponse,
   MemberApi,
@@ -39,23 +39,23 @@ import type {
   ResultWaiter,
   ClientSnapshotBlob,
   WatchRequests,
-} from './api.js'
-import type { Cluster } from './cluster/cluster.js'
-import { memberMessage } from './cluster/member-changes.js'
-import { BriefWait } from './inflight/brief-wait.js'
-import { readWaiterFor } from './inflight/read-barrier.js'
-import { ResponseCompletion, responseMayNeedReads } from './inflight/response-completion.js'
-import { TxnRanges } from './inflight/txn-ranges.js'
-import { Inspection } from './inspection.js'
-import { LeaseRequests } from './leases/lease-requests.js'
-import { Lifecycle } from './lifecycle.js'
-import { MemberLoop } from './member-loop.js'
-import type { MemberOptions, MemberParts, StateView } from './member-parts.js'
-import { Reads } from './reads.js'
-import type { CapturedState } from './state/backend-committer.js'
-import { Hashes } from './state/hashes.js'
-import { AuthorizedWatchStream, type WatchPump } from './watch-pump.js'
-import type { WitnessView } from './witness/report.js'
+} from './api.ts'
+import type { Cluster } from './cluster/cluster.ts'
+import { memberMessage } from './cluster/member-changes.ts'
+import { BriefWait } from './inflight/brief-wait.ts'
+import { readWaiterFor } from './inflight/read-barrier.ts'
+import { ResponseCompletion, responseMayNeedReads } from './inflight/response-completion.ts'
+import { TxnRanges } from './inflight/txn-ranges.ts'
+import { Inspection } from './inspection.ts'
+import { LeaseRequests } from './leases/lease-requests.ts'
+import { Lifecycle } from './lifecycle.ts'
+import { MemberLoop } from './member-loop.ts'
+import type { MemberOptions, MemberParts, StateView } from './member-parts.ts'
+import { Reads } from './reads.ts'
+import type { CapturedState } from './state/backend-committer.ts'
+import { Hashes } from './state/hashes.ts'
+import { AuthorizedWatchStream, type WatchPump } from './watch-pump.ts'
+import type { WitnessView } from './witness/report.ts'
 
 /** Error for reads on a replica that lags too far. The code UNAVAILABLE makes clients try another endpoint. */
 const LAGGING: Status = { code: Code.unavailable, message: 'etcdserver: read replica lags too far behind' }

@@ -1,11 +1,11 @@
 // This member's NOSPACE alarm, raised through the log when its store exceeds its quota or its disk is low.
 
-import type { AlarmSet, ApplyOutcome } from '../core/apply/index.js'
-import type { MemberId } from '../base/index.js'
-import type { LogFields, Logger } from '../env/index.js'
-import { errors, etcdserverpb } from '../proto/index.js'
-import type { Proposer } from './inflight/proposer.js'
-import { noSpaceAlarmRequest } from './requests.js'
+import type { AlarmSet, ApplyOutcome } from '../core/apply/index.ts'
+import type { MemberId } from '../base/index.ts'
+import type { LogFields, Logger } from '../env/index.ts'
+import { errors, etcdserverpb } from '../proto/index.ts'
+import type { Proposer } from './inflight/proposer.ts'
+import { noSpaceAlarmRequest } from './requests.ts'
 
 const { NOSPACE } = etcdserverpb.AlarmType
 

@@ -1,8 +1,8 @@
 // The guards of admission.ts for the quota and the disk. The server adds those for memory and prefix limits.
 
-import type { AlarmSet } from '../core/apply/index.js'
-import { etcdserverpb } from '../proto/index.js'
-import type { AdmissionGuards, Throttle } from './admission.js'
+import type { AlarmSet } from '../core/apply/index.ts'
+import { etcdserverpb } from '../proto/index.ts'
+import type { AdmissionGuards, Throttle } from './admission.ts'
 
 const NO_SPACE =
   'the alarm NOSPACE is active; ' +

@@ -1,6 +1,6 @@
 // Effects of changed permissions beyond etcd's: a narrowed one is gone, and so are the watchers that needed it.
 import t from 'tap'
-import { RowBuffer } from '../core/apply/index.js'
+import { RowBuffer } from '../core/apply/index.ts'
 import {
   AuthStore,
   Permissions,
@@ -14,16 +14,16 @@ import {
   grantRole,
   revokePermission,
   revokeRole,
-} from '../core/auth/index.js'
-import type { LoginParts } from './member-parts.js'
-import { EMPTY_BYTES, NO_LEASE } from '../base/index.js'
-import { seededRandom } from '#support/base.js'
-import { MEMBER, silentLogger } from '../env/index.js'
-import { HandClock } from '#support/env.js'
-import { MemoryBackend, key, openStore, value } from '#support/core/mvcc.js'
-import { authpb, errors, etcdserverpb as pb } from '../proto/index.js'
-import { AuthCalls } from './auth-calls.js'
-import { AuthorizedWatchStream, WatchPump } from './watch-pump.js'
+} from '../core/auth/index.ts'
+import type { LoginParts } from './member-parts.ts'
+import { EMPTY_BYTES, NO_LEASE } from '../base/index.ts'
+import { seededRandom } from '#support/base.ts'
+import { MEMBER, silentLogger } from '../env/index.ts'
+import { HandClock } from '#support/env.ts'
+import { MemoryBackend, key, openStore, value } from '#support/core/mvcc.ts'
+import { authpb, errors, etcdserverpb as pb } from '../proto/index.ts'
+import { AuthCalls } from './auth-calls.ts'
+import { AuthorizedWatchStream, WatchPump } from './watch-pump.ts'
 
 const { READ, WRITE, READWRITE } = authpb.PermissionType
 const DENIED = 'rpc error: code = PermissionDenied desc = etcdserver: permission denied'

@@ -1,7 +1,7 @@
 import t from 'tap'
-import { HandClock } from '#support/env.js'
-import { type MemoryAllowance, WaitingCallMemory } from '../env/index.js'
-import { type LargeRead, READ_QUEUE, ReadBudget } from './read-budget.js'
+import { HandClock } from '#support/env.ts'
+import { type MemoryAllowance, WaitingCallMemory } from '../env/index.ts'
+import { type LargeRead, READ_QUEUE, ReadBudget } from './read-budget.ts'
 
 const CALL_BYTES = 2 ** 20
 

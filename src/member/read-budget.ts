@@ -6,7 +6,7 @@
 //
 // Small responses bypass the queue and are read whole, as long as their separate allowance has space.
 
-import { type MemoryAllowance, type Clock, type Timer, WaitingCallMemory } from '../env/index.js'
+import { type MemoryAllowance, type Clock, type Timer, WaitingCallMemory } from '../env/index.ts'
 
 const LARGE_READ_BYTES = 256 * 1024 * 1024
 export const READ_QUEUE = {

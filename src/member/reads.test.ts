@@ -1,12 +1,12 @@
 import t from 'tap'
-import { NO_LEASE } from '../base/index.js'
-import { ANONYMOUS, type LabelledMetrics, noMetrics } from '../env/index.js'
-import type { Store } from '../core/mvcc/index.js'
-import { MemoryBackend, key, openStore, value } from '#support/core/mvcc.js'
-import { HandClock } from '#support/env.js'
-import { matches } from '#support/match.js'
-import { errors, etcdserverpb } from '../proto/index.js'
-import { Reads } from './reads.js'
+import { NO_LEASE } from '../base/index.ts'
+import { ANONYMOUS, type LabelledMetrics, noMetrics } from '../env/index.ts'
+import type { Store } from '../core/mvcc/index.ts'
+import { MemoryBackend, key, openStore, value } from '#support/core/mvcc.ts'
+import { HandClock } from '#support/env.ts'
+import { matches } from '#support/match.ts'
+import { errors, etcdserverpb } from '../proto/index.ts'
+import { Reads } from './reads.ts'
 
 const range = (from: string, end = '', revision = 0): etcdserverpb.RangeRequest => {
   const made = new etcdserverpb.RangeRequest()

@@ -27,14 +27,14 @@ import {
   chooseTxnBranchesSteps,
   headerAt,
   rangeQuery,
-} from '../core/apply/index.js'
-import type { Permissions } from '../core/auth/index.js'
-import type { Caller, Clock, LabelledMetrics, Status } from '../env/index.js'
-import type { RangeQuery, Steps, Store } from '../core/mvcc/index.js'
-import { closeResponse, errors, etcdserverpb } from '../proto/index.js'
-import type { ResultWaiter } from './api.js'
-import { RangeDurations } from './inflight/request-durations.js'
-import { type ReadAllowance, ReadBudget } from './read-budget.js'
+} from '../core/apply/index.ts'
+import type { Permissions } from '../core/auth/index.ts'
+import type { Caller, Clock, LabelledMetrics, Status } from '../env/index.ts'
+import type { RangeQuery, Steps, Store } from '../core/mvcc/index.ts'
+import { closeResponse, errors, etcdserverpb } from '../proto/index.ts'
+import type { ResultWaiter } from './api.ts'
+import { RangeDurations } from './inflight/request-durations.ts'
+import { type ReadAllowance, ReadBudget } from './read-budget.ts'
 import {
   type ReaderParts,
   ResponseReader,
@@ -42,7 +42,7 @@ import {
   SMALL_READ_BYTES,
   setCount,
   setPairs,
-} from './response-reader.js'
+} from './response-reader.ts'
 
 const { RangeResponse, ResponseOp, TxnResponse } = etcdserverpb
 

@@ -1,8 +1,8 @@
 // Requests and configuration changes proposed by the member itself.
 
-import { type LeaseId, type MemberId, NO_MEMBER } from '../base/index.js'
-import type { LeaseCheckpoint } from '../core/lease/index.js'
-import { etcdserverpb, membershippb, raftpb } from '../proto/index.js'
+import { type LeaseId, type MemberId, NO_MEMBER } from '../base/index.ts'
+import type { LeaseCheckpoint } from '../core/lease/index.ts'
+import { etcdserverpb, membershippb, raftpb } from '../proto/index.ts'
 
 const { InternalRaftRequest } = etcdserverpb
 

@@ -6,8 +6,8 @@
 //   answered    the waiter has the response; a failure ends the generators of its pairs
 //   ended       view and memory are released: all pairs are in the response or closed, or it has failed
 
-import type { DeferredResponseRead } from '../core/apply/index.js'
-import { BLOCK_BYTES, bytesOfKey } from '../base/index.js'
+import type { DeferredResponseRead } from '../core/apply/index.ts'
+import { BLOCK_BYTES, bytesOfKey } from '../base/index.ts'
 import {
   type BlockGenerator,
   type Clock,
@@ -17,7 +17,7 @@ import {
   type Status,
   WAITING_CALL_BYTES,
   Wakeup,
-} from '../env/index.js'
+} from '../env/index.ts'
 import {
   encodingBytes,
   type PairEncoder,
@@ -27,10 +27,10 @@ import {
   type Steps,
   type Store,
   type ViewHolder,
-} from '../core/mvcc/index.js'
-import { attachPairs, errors, etcdserverpb, type PairSource, pairTagOf } from '../proto/index.js'
-import type { ResultWaiter } from './api.js'
-import type { LargeRead, ReadBudget } from './read-budget.js'
+} from '../core/mvcc/index.ts'
+import { attachPairs, errors, etcdserverpb, type PairSource, pairTagOf } from '../proto/index.ts'
+import type { ResultWaiter } from './api.ts'
+import type { LargeRead, ReadBudget } from './read-budget.ts'
 
 /**
  * Responses with up to this many bytes of pairs are small. The ranking of a sorted range, which is the order of its

@@ -8,8 +8,8 @@
 // While any member has NOSPACE, writes that add data are refused before the proposal. Otherwise clients that retry
 // would fill the log of that member with refused entries. Applying an entry never depends on the disk.
 
-import type { AlarmSet, Membership } from '../core/apply/index.js'
-import type { Store } from '../core/mvcc/index.js'
+import type { AlarmSet, Membership } from '../core/apply/index.ts'
+import type { Store } from '../core/mvcc/index.ts'
 import {
   type Clock,
   DISK_USES,
@@ -18,14 +18,14 @@ import {
   type Timer,
   inFlightMarginBytes,
   maxDiskBytesOfWrite,
-} from '../env/index.js'
-import { errors, etcdserverpb, allTxnOperations } from '../proto/index.js'
-import type { Throttle } from './admission.js'
-import type { Proposer } from './inflight/proposer.js'
-import type { ReadBarrier } from './inflight/read-barrier.js'
-import type { NoSpaceAlarm } from './no-space.js'
-import { listAlarmsRequest } from './requests.js'
-import type { BackendCommitter } from './state/backend-committer.js'
+} from '../env/index.ts'
+import { errors, etcdserverpb, allTxnOperations } from '../proto/index.ts'
+import type { Throttle } from './admission.ts'
+import type { Proposer } from './inflight/proposer.ts'
+import type { ReadBarrier } from './inflight/read-barrier.ts'
+import type { NoSpaceAlarm } from './no-space.ts'
+import { listAlarmsRequest } from './requests.ts'
+import type { BackendCommitter } from './state/backend-committer.ts'
 
 const { CORRUPT, NOSPACE } = etcdserverpb.AlarmType
 

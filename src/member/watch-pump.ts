@@ -13,8 +13,8 @@
 //   entry 21   grant read on /a
 //   entry 22   put /a                        the check comes before this event, and they pass it
 
-import { type AuthStore, type Permissions, singleKeyPermissionRange } from '../core/auth/index.js'
-import { type Caller, type Clock, type Random, type Timer, schedulerOf, markExceptionsFatal } from '../env/index.js'
+import { type AuthStore, type Permissions, singleKeyPermissionRange } from '../core/auth/index.ts'
+import { type Caller, type Clock, type Random, type Timer, schedulerOf, markExceptionsFatal } from '../env/index.ts'
 import {
   type HubStream,
   OPEN_END,
@@ -23,9 +23,9 @@ import {
   type WatchHubOptions,
   type WatchMemory,
   type WatchSink,
-} from '../core/mvcc/index.js'
-import type { etcdserverpb } from '../proto/index.js'
-import type { WatchRequests } from './api.js'
+} from '../core/mvcc/index.ts'
+import type { etcdserverpb } from '../proto/index.ts'
+import type { WatchRequests } from './api.ts'
 
 const PROGRESS_CHECK_MS = 100
 /** Ticks after which watchers are checked although users or roles keep changing. */

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { throws } from '#support/match.js'
-import { BadListenUrl, addressText, hostsToBind, listenSpecOf, listenSpecs } from './address.js'
+import { throws } from '#support/match.ts'
+import { BadListenUrl, addressText, hostsToBind, listenSpecOf, listenSpecs } from './address.ts'
 
 t.test('converts URLs to addresses', async (t) => {
   const cases = [

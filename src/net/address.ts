@@ -1,7 +1,7 @@
 // Listen addresses: parses client URLs and chooses the hosts to bind.
 
 import { lookup } from 'node:dns/promises'
-import { isIp, joinHostPort, parseSocketUrl } from '../base/index.js'
+import { isIp, joinHostPort, parseSocketUrl } from '../base/index.ts'
 
 export type ListenAddress =
   | { readonly kind: 'tcp'; readonly host: string; readonly port: number }

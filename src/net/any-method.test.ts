@@ -1,11 +1,11 @@
 import { METHODS } from 'node:http'
 import { type Socket, connect, createServer } from 'node:net'
 import t, { type Test } from 'tap'
-import { seededRandom } from '#support/base.js'
-import { FAR_MS } from '#support/env.js'
-import type { RequestListener } from './grpc-server.js'
-import { HttpServer } from './http1.js'
-import { realClock } from '#support/net.js'
+import { seededRandom } from '#support/base.ts'
+import { FAR_MS } from '#support/env.ts'
+import type { RequestListener } from './grpc-server.ts'
+import { HttpServer } from './http1.ts'
+import { realClock } from '#support/net.ts'
 
 const afterTurns = (count: number, run: () => void): void =>
   count === 0 ? run() : void setImmediate(afterTurns, count - 1, run)

@@ -8,8 +8,8 @@
 import { IncomingMessage, METHODS, type Server, type ServerOptions, ServerResponse, createServer } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import type { RequestListener } from './grpc-server.js'
-import { RefusedRequest, TOKEN } from './http1-request-normalizer.js'
+import type { RequestListener } from './grpc-server.ts'
+import { RefusedRequest, TOKEN } from './http1-request-normalizer.ts'
 
 /** Node's error for bytes that its parser refused. */
 interface ParseError extends NodeJS.ErrnoException {

@@ -2,8 +2,8 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import type { Invoker } from '../api/invoker/index.js'
-import type { MemoryAllowance, Clock, Status } from '../env/index.js'
+import type { Invoker } from '../api/invoker/index.ts'
+import type { MemoryAllowance, Clock, Status } from '../env/index.ts'
 
 /** Memory that the clients of a server may use now. */
 interface ClientMemory {

@@ -3,9 +3,9 @@
 
 import type { EventEmitter } from 'node:events'
 import type { Duplex } from 'node:stream'
-import type { Edge } from '../env/index.js'
-import type { RequestListener } from './grpc-server.js'
-import { remoteAddressText } from './remote.js'
+import type { Edge } from '../env/index.ts'
+import type { RequestListener } from './grpc-server.ts'
+import { remoteAddressText } from './remote.ts'
 
 /**
  * Closes `socket` if one of its listeners throws. An exception in a 'close' listener is not caught: the remaining

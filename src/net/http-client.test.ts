@@ -2,11 +2,11 @@ import { type RequestListener, createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import t from 'tap'
-import { FAR_MS } from '#support/env.js'
-import { temporaryDirectory } from '#support/host.js'
-import { getFromMember, httpGet } from './http-client.js'
-import { lacks } from '#support/host/platform.js'
-import { matches, rejects } from '#support/match.js'
+import { FAR_MS } from '#support/env.ts'
+import { temporaryDirectory } from '#support/host.ts'
+import { getFromMember, httpGet } from './http-client.ts'
+import { lacks } from '#support/host/platform.ts'
+import { matches, rejects } from '#support/match.ts'
 
 t.test('gets an endpoint of a member behind a socket file', { skip: lacks.socketFiles }, async (t) => {
   const directory = temporaryDirectory(t)

@@ -10,12 +10,12 @@ import {
 import { Agent as SecureAgent, type RequestOptions, request as secureRequest } from 'node:https'
 import { type NetConnectOpts, isIP } from 'node:net'
 import { urlToHttpOptions } from 'node:url'
-import { memberAddress } from '../base/index.js'
-import type { Clock } from '../env/index.js'
-import { withTcpProbes } from '../host/index.js'
-import { type ServerVerifyOptions, connectTrusted } from '../trust/index.js'
-import { memberAddresses, socketLookup } from './name-lookup.js'
-import { type Sockets, systemSockets } from './sockets.js'
+import { memberAddress } from '../base/index.ts'
+import type { Clock } from '../env/index.ts'
+import { withTcpProbes } from '../host/index.ts'
+import { type ServerVerifyOptions, connectTrusted } from '../trust/index.ts'
+import { memberAddresses, socketLookup } from './name-lookup.ts'
+import { type Sockets, systemSockets } from './sockets.ts'
 
 export interface HttpOptions extends RequestOptions {
   readonly body?: string | Uint8Array

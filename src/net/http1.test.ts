@@ -4,14 +4,14 @@ import { type Socket, connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import { text as readText } from 'node:stream/consumers'
 import t, { type Test } from 'tap'
-import { HttpServer } from './http1.js'
-import { until } from '#support/base.js'
-import { FAR_MS, HandClock } from '#support/env.js'
-import { Http1RequestNormalizer } from './http1-request-normalizer.js'
-import { realClock } from '#support/net.js'
+import { HttpServer } from './http1.ts'
+import { until } from '#support/base.ts'
+import { FAR_MS, HandClock } from '#support/env.ts'
+import { Http1RequestNormalizer } from './http1-request-normalizer.ts'
+import { realClock } from '#support/net.ts'
 
 /** Bytes of one connection, and the responses of Go's net/http to them: status and body of each. Made with Go 1.26. */
-const CASES = readFileSync(join(import.meta.dirname, '../../src/net/testdata/go-requests.jsonl'), 'utf8')
+const CASES = readFileSync(join(import.meta.dirname, 'testdata/go-requests.jsonl'), 'utf8')
   .trimEnd()
   .split('\n')
   .map((line) => JSON.parse(line) as [sent: string, responses: string[]])

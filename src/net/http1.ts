@@ -3,13 +3,13 @@
 import type { Server, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { invariant } from '../base/index.js'
-import type { Clock, Timer } from '../env/index.js'
-import { createAnyMethodServer } from './any-method.js'
-import type { RequestListener } from './grpc-server.js'
-import type { IdleConnections } from './idle-connections.js'
-import { ThrottledSocketReader } from './throttled-socket-reader.js'
-import { HEADER_BYTES_MAX, RefusedRequest, Http1RequestNormalizer } from './http1-request-normalizer.js'
+import { invariant } from '../base/index.ts'
+import type { Clock, Timer } from '../env/index.ts'
+import { createAnyMethodServer } from './any-method.ts'
+import type { RequestListener } from './grpc-server.ts'
+import type { IdleConnections } from './idle-connections.ts'
+import { ThrottledSocketReader } from './throttled-socket-reader.ts'
+import { HEADER_BYTES_MAX, RefusedRequest, Http1RequestNormalizer } from './http1-request-normalizer.ts'
 
 const IDLE_CHECK_MS = 50
 /**

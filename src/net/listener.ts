@@ -5,21 +5,21 @@
 import { constants } from 'node:crypto'
 import { type AddressInfo, type Server, Socket } from 'node:net'
 import tls from 'node:tls'
-import type { TlsMaterial } from './tls/tls-files.js'
-import { errorText, invariant, joinHostPort } from '../base/index.js'
-import { type Clock, type LogFields, type Logger, schedulerOf, type Edge, NO_EDGE } from '../env/index.js'
-import { listen } from '../host/index.js'
-import { type TrustedCas, clientCasOf, withGoKeySizes } from '../trust/index.js'
-import { type ListenSpec, addressText, hostsToBind, isWildcard } from './address.js'
-import { guardEvents, guardSocket } from './guards.js'
-import { alternativeNames } from './tls/client-names.js'
-import { acceptFailure } from './tls/handshake-text.js'
-import { OpenConnections } from './tls/open-connections.js'
-import { remoteAddressText } from './remote.js'
-import { ConnectionSetupQueue } from './set-up-queue.js'
-import { protocolOf } from './sniff.js'
-import { clearSocketPath } from './socket-file.js'
-import { type Sockets, systemSockets } from './sockets.js'
+import type { TlsMaterial } from './tls/tls-files.ts'
+import { errorText, invariant, joinHostPort } from '../base/index.ts'
+import { type Clock, type LogFields, type Logger, schedulerOf, type Edge, NO_EDGE } from '../env/index.ts'
+import { listen } from '../host/index.ts'
+import { type TrustedCas, clientCasOf, withGoKeySizes } from '../trust/index.ts'
+import { type ListenSpec, addressText, hostsToBind, isWildcard } from './address.ts'
+import { guardEvents, guardSocket } from './guards.ts'
+import { alternativeNames } from './tls/client-names.ts'
+import { acceptFailure } from './tls/handshake-text.ts'
+import { OpenConnections } from './tls/open-connections.ts'
+import { remoteAddressText } from './remote.ts'
+import { ConnectionSetupQueue } from './set-up-queue.ts'
+import { protocolOf } from './sniff.ts'
+import { clearSocketPath } from './socket-file.ts'
+import { type Sockets, systemSockets } from './sockets.ts'
 import {
   INTERNAL_ERROR_ALERT,
   NOT_TLS,
@@ -27,7 +27,7 @@ import {
   needsAsyncCertCheck,
   checkClientCertAsync,
   checkClientCert,
-} from './tls/tls-settings.js'
+} from './tls/tls-settings.ts'
 
 /** The servers to which the listener hands over its connections, by protocol. */
 export interface ProtocolServers {

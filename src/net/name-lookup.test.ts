@@ -1,6 +1,6 @@
 import t from 'tap'
-import { HandClock } from '#support/env.js'
-import { LOOKUP_LIMITS, NameLookups } from './name-lookup.js'
+import { HandClock } from '#support/env.ts'
+import { LOOKUP_LIMITS, NameLookups } from './name-lookup.ts'
 
 const SLOW_MS = 10_000
 

@@ -6,8 +6,8 @@
 
 import type { LookupAddress } from 'node:dns'
 import { type LookupFunction, isIP } from 'node:net'
-import type { Clock } from '../env/index.js'
-import { systemResolver } from '../host/index.js'
+import type { Clock } from '../env/index.ts'
+import { systemResolver } from '../host/index.ts'
 
 export const LOOKUP_LIMITS = {
   /** Maximum number of host names that are cached or being looked up. */

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { remoteAddressText } from './remote.js'
+import { remoteAddressText } from './remote.ts'
 
 t.test('formats peers like Go', async (t) => {
   t.equal(remoteAddressText({ remoteAddress: '10.0.0.1', remotePort: 5 }), '10.0.0.1:5')

@@ -1,7 +1,7 @@
 // Formats the remote address of a connection.
 
 import type { Socket } from 'node:net'
-import { joinHostPort } from '../base/index.js'
+import { joinHostPort } from '../base/index.ts'
 
 const MAPPED_IPV4 = '::ffff:'
 

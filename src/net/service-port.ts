@@ -1,14 +1,14 @@
 // All listeners of one kind, for clients, other members or monitoring, with their servers; opened and closed together.
 
-import { type Clock, type Logger, type Edge, NO_EDGE } from '../env/index.js'
-import type { ListenSpec } from './address.js'
-import type { GrpcServer, RequestListener } from './grpc-server.js'
-import { guardRequests } from './guards.js'
-import { HttpServer } from './http1.js'
-import type { IdleConnections } from './idle-connections.js'
-import { Listener } from './listener.js'
-import type { Sockets } from './sockets.js'
-import type { TlsSettings } from './tls/tls-settings.js'
+import { type Clock, type Logger, type Edge, NO_EDGE } from '../env/index.ts'
+import type { ListenSpec } from './address.ts'
+import type { GrpcServer, RequestListener } from './grpc-server.ts'
+import { guardRequests } from './guards.ts'
+import { HttpServer } from './http1.ts'
+import type { IdleConnections } from './idle-connections.ts'
+import { Listener } from './listener.ts'
+import type { Sockets } from './sockets.ts'
+import type { TlsSettings } from './tls/tls-settings.ts'
 
 export interface ServicePortOptions {
   readonly specs: readonly ListenSpec[]

@@ -1,8 +1,8 @@
 import { PassThrough } from 'node:stream'
 import t from 'tap'
-import { HandClock } from '#support/env.js'
-import { CONNECT_BUDGET_MS } from '../env/index.js'
-import { ConnectionSetupQueue } from './set-up-queue.js'
+import { HandClock } from '#support/env.ts'
+import { CONNECT_BUDGET_MS } from '../env/index.ts'
+import { ConnectionSetupQueue } from './set-up-queue.ts'
 
 t.test('handshakes fill their time in each turn, in order, without those whose clients have left', async (t) => {
   const clock = new HandClock({ turns: 'process' })

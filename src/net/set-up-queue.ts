@@ -2,7 +2,7 @@
 // thousands of clients that connect at once would otherwise stop Raft's heartbeats for seconds.
 
 import type { Readable } from 'node:stream'
-import { CONNECT_BUDGET_MS, type Clock, type TaskQueue, schedulerOf } from '../env/index.js'
+import { CONNECT_BUDGET_MS, type Clock, type TaskQueue, schedulerOf } from '../env/index.ts'
 
 /**
  * A client that has waited this long and has closed its side is assumed to have given up, and is dropped. After a

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { HTTP2_PREFACE, REQUEST_LINE_BYTES_MAX, protocolOf } from './sniff.js'
+import { seededRandom } from '#support/base.ts'
+import { HTTP2_PREFACE, REQUEST_LINE_BYTES_MAX, protocolOf } from './sniff.ts'
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1')
 

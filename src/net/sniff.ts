@@ -1,6 +1,6 @@
 // Recognises a client's protocol by its first bytes, since etcd serves all of them on one port.
 
-import { bufferOf } from '../base/index.js'
+import { bufferOf } from '../base/index.ts'
 
 /**
  * `more`: the bytes so far fit several protocols, or only the beginning of one. `unknown`: no supported protocol starts

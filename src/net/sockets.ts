@@ -1,7 +1,7 @@
 // The plain sockets of a server, behind an interface so that a simulated network can replace them.
 
 import { type NetConnectOpts, type Server, type ServerOpts, type Socket, connect, createServer } from 'node:net'
-import { withTcpProbes } from '../host/index.js'
+import { withTcpProbes } from '../host/index.ts'
 
 export interface Sockets {
   createServer(options: ServerOpts, onConnection: (socket: Socket) => void): Server

@@ -1,9 +1,9 @@
 import { PassThrough } from 'node:stream'
 import t from 'tap'
-import { until } from '#support/base.js'
-import { HandClock } from '#support/env.js'
-import { TURN_MS } from '../env/index.js'
-import { ThrottledSocketReader } from './throttled-socket-reader.js'
+import { until } from '#support/base.ts'
+import { HandClock } from '#support/env.ts'
+import { TURN_MS } from '../env/index.ts'
+import { ThrottledSocketReader } from './throttled-socket-reader.ts'
 
 t.test('sockets share the time of a turn, and lose neither order nor bytes before their end', async (t) => {
   const clock = new HandClock({ turns: 'process' })

@@ -2,7 +2,7 @@
 // of clients, and new clients would starve, because Node.js accepts only one connection per turn.
 
 import type { Readable } from 'node:stream'
-import { type Clock, type Scheduler, type TaskQueue, schedulerOf } from '../env/index.js'
+import { type Clock, type Scheduler, type TaskQueue, schedulerOf } from '../env/index.ts'
 
 export class ThrottledSocketReader {
   readonly #scheduler: Scheduler

@@ -1,7 +1,7 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { encodeLosslessText, decodeLosslessText } from './any-text.js'
-import { authpb, etcdserverpb } from './index.js'
+import { seededRandom } from '#support/base.ts'
+import { encodeLosslessText, decodeLosslessText } from './any-text.ts'
+import { authpb, etcdserverpb } from './index.ts'
 
 t.test('text of UTF-8 is that text, and other bytes survive', async (t) => {
   for (const text of ['', 'etcd', 'größer', '\u{1f600}', '\ufffd']) {

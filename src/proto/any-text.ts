@@ -5,7 +5,7 @@
 // contain unpaired surrogates, so the conversion is unambiguous.
 
 import { isUtf8 } from 'node:buffer'
-import { bufferOf } from '../base/index.js'
+import { bufferOf } from '../base/index.ts'
 
 const STRAY_BYTES = 0xdc00
 const UNPAIRED = /[\udc80-\udcff]/u

@@ -1,6 +1,6 @@
 // JSON of the row `downgrade` in the bucket `cluster`: the target version of a downgrade, as etcd stores it.
 
-import { isVersion } from '../base/index.js'
+import { isVersion } from '../base/index.ts'
 
 export class MalformedDowngrade extends Error {
   override readonly name = 'MalformedDowngrade'

@@ -1,8 +1,8 @@
 // Compares every generated codec with protobufjs, which reads the same .proto files with its own code.
 import t from 'tap'
-import { runSeed, seededRandom, type SeededRandom } from '#support/base.js'
-import { MalformedMessage } from './index.js'
-import { DEPTH_MAX, Reader } from './reader.js'
+import { runSeed, seededRandom, type SeededRandom } from '#support/base.ts'
+import { MalformedMessage } from './index.ts'
+import { DEPTH_MAX, Reader } from './reader.ts'
 import {
   type AnyRecord,
   hex,
@@ -12,7 +12,7 @@ import {
   plainOfTheirs,
   RandomMessages,
   toTheirs,
-} from '#support/proto.js'
+} from '#support/proto.ts'
 
 const RECORDS_PER_TYPE = 60
 const INPUTS_PER_TYPE = 250

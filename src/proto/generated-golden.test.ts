@@ -1,8 +1,8 @@
 // Bytes written by etcd, and rules for records that etcd's readers rely on.
 import { crc32c } from '@node-rs/crc32'
 import t, { type Test } from 'tap'
-import { matches, throws } from '#support/match.js'
-import { clusterId, index, leaseId, memberId, term } from '../base/index.js'
+import { matches, throws } from '#support/match.ts'
+import { clusterId, index, leaseId, memberId, term } from '../base/index.ts'
 import {
   authpb,
   etcdserverpb,
@@ -14,9 +14,9 @@ import {
   raftpb,
   snappb,
   walpb,
-} from './index.js'
-import { fromHex, hex } from '#support/proto.js'
-import { DEPTH_MAX, type WireCodec } from './wire.js'
+} from './index.ts'
+import { fromHex, hex } from '#support/proto.ts'
+import { DEPTH_MAX, type WireCodec } from './wire.ts'
 
 const roundTrip = <T>(t: Test, codec: WireCodec<T>, bytes: Uint8Array): T => {
   const message = codec.decode(bytes)

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { loadSync } from '@grpc/proto-loader'
 import t from 'tap'
-import { matches } from '#support/match.js'
+import { matches } from '#support/match.ts'
 import {
   type LogConfState,
   type LogEntry,
@@ -11,9 +11,9 @@ import {
   type Service,
   streamMethod,
   unaryMethod,
-} from '../env/index.js'
-import { etcdserverpb, raftpb } from './index.js'
-import { loadSuite, namespaceOf, repositoryRoot } from '#support/proto.js'
+} from '../env/index.ts'
+import { etcdserverpb, raftpb } from './index.ts'
+import { loadSuite, namespaceOf, repositoryRoot } from '#support/proto.ts'
 
 t.test('"npm run generate" would change nothing', async (t) => {
   const script = join(repositoryRoot, 'scripts/generate-proto.mjs')

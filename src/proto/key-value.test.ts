@@ -1,6 +1,6 @@
 import t from 'tap'
-import { type Key, keyOf, leaseId, NO_LEASE } from '../base/index.js'
-import { runSeed, seededRandom, type SeededRandom } from '#support/base.js'
+import { type Key, keyOf, leaseId, NO_LEASE } from '../base/index.ts'
+import { runSeed, seededRandom, type SeededRandom } from '#support/base.ts'
 import {
   createRevisionOf,
   encodeDeletion,
@@ -13,8 +13,8 @@ import {
   modRevisionOf,
   mvccpb,
   valueOf,
-} from './index.js'
-import { fromHex, hex } from '#support/proto.js'
+} from './index.ts'
+import { fromHex, hex } from '#support/proto.ts'
 
 const seed = runSeed()
 

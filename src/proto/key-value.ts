@@ -21,10 +21,10 @@ import {
   NO_LEASE,
   putVarint,
   varintSize,
-} from '../base/index.js'
-import { type KeyValue, KeyValueCodec } from './generated/mvccpb.js'
-import { highWord, lowWord, splitInt64 } from './int64.js'
-import { Reader } from './reader.js'
+} from '../base/index.ts'
+import { type KeyValue, KeyValueCodec } from './generated/mvccpb.ts'
+import { highWord, lowWord, splitInt64 } from './int64.ts'
+import { Reader } from './reader.ts'
 
 const KEY = 0x0a
 const CREATE_REVISION = 0x10

@@ -10,9 +10,9 @@ import {
   type MessageSource,
   type ResponseGenerator,
   sizeOfParts,
-} from '../env/index.js'
-import * as pb from './generated/etcdserverpb.js'
-import { scratch } from './writer.js'
+} from '../env/index.ts'
+import * as pb from './generated/etcdserverpb.ts'
+import { scratch } from './writer.ts'
 
 /** Produces the encoded KeyValues of one field of a response, each with its tag and length. */
 export interface PairSource extends MessageSource {

@@ -1,8 +1,8 @@
 // Recognises v2 requests (etcdserverpb.Request) in logs of etcd 3.4 and 3.5, which also hold InternalRaftRequests
 // without any marker of the type.
 
-import { MalformedMessage } from './malformed.js'
-import { DEPTH_MAX, Reader } from './reader.js'
+import { MalformedMessage } from './malformed.ts'
+import { DEPTH_MAX, Reader } from './reader.ts'
 
 const ID_TAG = 0x08
 const METHOD_TAG = 0x12

@@ -1,13 +1,13 @@
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { hexId, memberId } from '../base/index.js'
+import { matches } from '#support/match.ts'
+import { hexId, memberId } from '../base/index.ts'
 import {
   computeClusterId,
   computeMemberId,
   decodeMemberJson,
   encodeMemberJson,
   MalformedMember,
-} from './member-json.js'
+} from './member-json.ts'
 
 t.test('member and cluster ids equal those of etcd', async (t) => {
   const single = computeMemberId(['http://localhost:2380'], 'etcd-cluster')

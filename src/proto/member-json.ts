@@ -2,7 +2,7 @@
 // and the ids that are computed from it. Ids are u64 numbers in that JSON, which JSON.parse would round.
 
 import { createHash } from 'node:crypto'
-import { type ClusterId, type MemberId, clusterId, hexId, memberId } from '../base/index.js'
+import { type ClusterId, type MemberId, clusterId, hexId, memberId } from '../base/index.ts'
 
 export interface MemberRecord {
   readonly id: MemberId

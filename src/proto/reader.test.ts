@@ -1,8 +1,8 @@
 import t from 'tap'
-import { throws } from '#support/match.js'
-import { MalformedMessage } from './malformed.js'
-import { DEPTH_MAX, Reader } from './reader.js'
-import { fromHex, hex } from '#support/proto.js'
+import { throws } from '#support/match.ts'
+import { MalformedMessage } from './malformed.ts'
+import { DEPTH_MAX, Reader } from './reader.ts'
+import { fromHex, hex } from '#support/proto.ts'
 
 const read = <T>(text: string, method: (r: Reader, end: number) => T): T => {
   const bytes = fromHex(text)

@@ -6,10 +6,10 @@
 //   tag      varint: field number << 3 | wire type (0 varint, 1 eight bytes, 2 length + bytes, 3/4 group, 5 four bytes)
 
 import { constants, isUtf8 } from 'node:buffer'
-import { EMPTY_BYTES } from '../base/index.js'
-import { decodeLosslessText } from './any-text.js'
-import { int64Of, uint64Of } from './int64.js'
-import { MalformedMessage } from './malformed.js'
+import { EMPTY_BYTES } from '../base/index.ts'
+import { decodeLosslessText } from './any-text.ts'
+import { int64Of, uint64Of } from './int64.ts'
+import { MalformedMessage } from './malformed.ts'
 
 /** Deepest nesting of messages and groups; deeper ones are malformed. Go allows 10,000, which Node's stack does not. */
 export const DEPTH_MAX = 500

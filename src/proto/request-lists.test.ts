@@ -1,8 +1,8 @@
 // Floods every repeated field that a request of any service can contain.
 import t from 'tap'
-import { type AnyRecord, type FieldModel, loadSuite } from '#support/proto.js'
-import { MalformedMessage, etcdserverpb, messageOf } from './index.js'
-import { FREE_ITEMS, ITEM_BYTES, PEER_ITEMS_MAX } from './request-lists.js'
+import { type AnyRecord, type FieldModel, loadSuite } from '#support/proto.ts'
+import { MalformedMessage, etcdserverpb, messageOf } from './index.ts'
+import { FREE_ITEMS, ITEM_BYTES, PEER_ITEMS_MAX } from './request-lists.ts'
 
 const suite = await loadSuite()
 const FLOOD = PEER_ITEMS_MAX + 1

@@ -2,8 +2,8 @@
 // memory, so the limit on a request's size does not bound what decoding it takes. `REQUEST_LISTS` in
 // scripts/generate-proto/annotations.mjs gives each such field one of the three bounds here.
 
-import { MalformedMessage } from './malformed.js'
-import { DEPTH_MAX, Reader } from './reader.js'
+import { MalformedMessage } from './malformed.ts'
+import { DEPTH_MAX, Reader } from './reader.ts'
 
 /**
  * Memory that an operation takes while its transaction is served. Decoded, it has about 400 bytes. The rest is its copy

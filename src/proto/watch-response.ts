@@ -1,8 +1,8 @@
 // Encodes watch responses. A response that goes to several streams is encoded only once.
 
-import { EMPTY_BYTES, putVarint, varintSize } from '../base/index.js'
-import { WatchResponse, WatchResponseCodec } from './generated/etcdserverpb.js'
-import type { WireCodec } from './wire.js'
+import { EMPTY_BYTES, putVarint, varintSize } from '../base/index.ts'
+import { WatchResponse, WatchResponseCodec } from './generated/etcdserverpb.ts'
+import type { WireCodec } from './wire.ts'
 
 /** Tag of `events`, the last field of a response. */
 const EVENTS = 0x5a

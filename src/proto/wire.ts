@@ -13,9 +13,9 @@ export interface WireCodec<T> {
   readonly decodedBytes?: (bytes: Uint8Array, start: number, end: number) => number
 }
 
-export { MalformedMessage } from './malformed.js'
-export { DEPTH_MARGIN, DEPTH_MAX, Reader } from './reader.js'
-export { scratch, Writer } from './writer.js'
+export { MalformedMessage } from './malformed.ts'
+export { DEPTH_MARGIN, DEPTH_MAX, Reader } from './reader.ts'
+export { scratch, Writer } from './writer.ts'
 
 /** Returns a message with `fields`, and defaults in the others. Hot paths set their fields one by one instead. */
 export const messageOf = <T extends object>(Message: new () => T, fields: NoInfer<Partial<T>>): T =>

@@ -1,7 +1,7 @@
 import t from 'tap'
-import { DEPTH_MAX, Reader } from './reader.js'
-import { hex } from '#support/proto.js'
-import { Writer } from './writer.js'
+import { DEPTH_MAX, Reader } from './reader.ts'
+import { hex } from '#support/proto.ts'
+import { Writer } from './writer.ts'
 
 const written = (write: (w: Writer) => void, capacityBytes = 64): string => {
   const writer = new Writer(capacityBytes)

@@ -2,9 +2,9 @@
 // length is known, so one pass is enough and no size is computed twice. Encoders therefore write the fields of a
 // message from the last to the first, and each value before its tag.
 
-import { EMPTY_BYTES, poison } from '../base/index.js'
-import { encodeLosslessText } from './any-text.js'
-import { highWord, lowWord, splitInt64 } from './int64.js'
+import { EMPTY_BYTES, poison } from '../base/index.ts'
+import { encodeLosslessText } from './any-text.ts'
+import { highWord, lowWord, splitInt64 } from './int64.ts'
 
 const INITIAL_BYTES = 64 * 1024
 /** A scratch buffer that grew beyond this size is released after use. */

@@ -8,11 +8,11 @@ import { TLSSocket } from 'node:tls'
 import { Agent, type AgentConnectOpts } from 'agent-base'
 import { HttpProxyAgent } from 'http-proxy-agent'
 import { HttpsProxyAgent } from 'https-proxy-agent'
-import { proxyFor, withCombinedSignal } from '../client/index.js'
-import { withTcpProbes } from '../host/index.js'
-import { plainAgent, secureAgent } from '../net/index.js'
-import { type ServerVerifyOptions, serverCertificateError, systemCas, deferredVerifyOptions } from '../trust/index.js'
-import { ProxyTunnelFailed } from './errors.js'
+import { proxyFor, withCombinedSignal } from '../client/index.ts'
+import { withTcpProbes } from '../host/index.ts'
+import { plainAgent, secureAgent } from '../net/index.ts'
+import { type ServerVerifyOptions, serverCertificateError, systemCas, deferredVerifyOptions } from '../trust/index.ts'
+import { ProxyTunnelFailed } from './errors.ts'
 
 /** Returns the agents for HTTP and HTTPS. If `ca` is given, they trust it instead of the system's CAs. */
 export const s3HttpAgents = (

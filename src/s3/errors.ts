@@ -1,6 +1,6 @@
 // Explains errors of an object store and how to fix them.
 
-import { profileFilePaths } from './profile-files.js'
+import { profileFilePaths } from './profile-files.ts'
 
 interface ServiceError {
   readonly name?: string

@@ -2,8 +2,8 @@
 
 import { join } from 'node:path'
 import { externalDataInterceptor, getHomeDir } from '@smithy/core/config'
-import { ZERO_BYTES, decodeTextFile } from '../base/index.js'
-import { readOperatorFile } from '../files/index.js'
+import { ZERO_BYTES, decodeTextFile } from '../base/index.ts'
+import { readOperatorFile } from '../files/index.ts'
 
 const FILES = { AWS_CONFIG_FILE: 'config', AWS_SHARED_CREDENTIALS_FILE: 'credentials' }
 const SETTING_NAME = /^[ \t]*\w+(?=[ \t]*=)/gm

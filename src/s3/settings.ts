@@ -4,10 +4,10 @@
 import type { AgentOptions } from 'node:http'
 import { S3Client, type S3ClientConfig } from '@aws-sdk/client-s3'
 import { defaultProvider } from '@aws-sdk/credential-provider-node'
-import { systemClock } from '../host/index.js'
-import { type Warn, readCaBundle } from '../trust/index.js'
-import { s3HttpAgents } from './agents.js'
-import { loadProfileFiles } from './profile-files.js'
+import { systemClock } from '../host/index.ts'
+import { type Warn, readCaBundle } from '../trust/index.ts'
+import { s3HttpAgents } from './agents.ts'
+import { loadProfileFiles } from './profile-files.ts'
 
 /**
  * Credentials without an expiry time are read again after a minute, so that renewed ones in the same file take effect.

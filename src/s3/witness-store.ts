@@ -7,13 +7,13 @@
 import type { ClientRequest } from 'node:http'
 import { Readable } from 'node:stream'
 import { GetObjectCommand, PutObjectCommand, S3Client, type S3ClientConfig } from '@aws-sdk/client-s3'
-import { type S3Location, concatBytes, errorText, untilAborted } from '../base/index.js'
-import { withCombinedSignal } from '../client/index.js'
-import { type Logger, RateLimited, type StoredObject, type WitnessStore } from '../env/index.js'
-import { socketLookup } from '../net/index.js'
-import { explainS3Error, hasStatus, reportedRegion } from './errors.js'
-import { requireWriteConfirmation } from './receipts.js'
-import { s3Environment, s3Settings } from './settings.js'
+import { type S3Location, concatBytes, errorText, untilAborted } from '../base/index.ts'
+import { withCombinedSignal } from '../client/index.ts'
+import { type Logger, RateLimited, type StoredObject, type WitnessStore } from '../env/index.ts'
+import { socketLookup } from '../net/index.ts'
+import { explainS3Error, hasStatus, reportedRegion } from './errors.ts'
+import { requireWriteConfirmation } from './receipts.ts'
+import { s3Environment, s3Settings } from './settings.ts'
 
 /** Limit on the body of a response. A larger object is an error, and a longer error page is cut. */
 const BODY_BYTES_MAX = 4096

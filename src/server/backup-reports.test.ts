@@ -1,11 +1,11 @@
 import t from 'tap'
-import { HandClock } from '#support/env.js'
-import { matches } from '#support/match.js'
-import { type ArchiverReport, dismissalText, reportText } from '../api/status/index.js'
-import type { MemberId } from '../base/index.js'
-import { Code, PeerUnavailable, pause } from '../env/index.js'
-import { quoratepeer } from '../proto/index.js'
-import { BackupReports } from './backup-reports.js'
+import { HandClock } from '#support/env.ts'
+import { matches } from '#support/match.ts'
+import { type ArchiverReport, dismissalText, reportText } from '../api/status/index.ts'
+import type { MemberId } from '../base/index.ts'
+import { Code, PeerUnavailable, pause } from '../env/index.ts'
+import { quoratepeer } from '../proto/index.ts'
+import { BackupReports } from './backup-reports.ts'
 
 const MINUTE = 60
 const DAY_MS = 86_400_000

@@ -8,7 +8,7 @@
 // `quorate backup dismiss` replaces an archive's last report by a tombstone, which spreads like a report. If the report
 // were just deleted, the next exchange would bring it back.
 
-import type { BackupListener } from '../api/grpc/index.js'
+import type { BackupListener } from '../api/grpc/index.ts'
 import {
   type ArchiverReport,
   type BackupState,
@@ -21,10 +21,10 @@ import {
   parseDismissal,
   parseReport,
   reportText,
-} from '../api/status/index.js'
-import { type MemberId } from '../base/index.js'
-import { type Clock, Code, PeerUnavailable, type Timer } from '../env/index.js'
-import { messageOf, quoratepeer } from '../proto/index.js'
+} from '../api/status/index.ts'
+import { type MemberId } from '../base/index.ts'
+import { type Clock, Code, PeerUnavailable, type Timer } from '../env/index.ts'
+import { messageOf, quoratepeer } from '../proto/index.ts'
 
 const MINUTE_MS = 60_000
 const DAY_MS = 24 * 60 * MINUTE_MS

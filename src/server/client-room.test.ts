@@ -1,9 +1,9 @@
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { MetricsRegistry } from '../telemetry/metrics/index.js'
-import { clientMemoryCheck, waitingRoomFor } from './client-room.js'
-import { MemoryBudget } from './memory/memory-budget.js'
-import { WAITING_CALL_BYTES } from '../env/index.js'
+import { matches } from '#support/match.ts'
+import { MetricsRegistry } from '../telemetry/metrics/index.ts'
+import { clientMemoryCheck, waitingRoomFor } from './client-room.ts'
+import { MemoryBudget } from './memory/memory-budget.ts'
+import { WAITING_CALL_BYTES } from '../env/index.ts'
 
 const GIB = 2 ** 30
 

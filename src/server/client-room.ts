@@ -1,8 +1,8 @@
 // Checks the memory budget before clients get watchers, streams or connections, and counts refusals for the metrics.
 
-import { WaitingCallMemory } from '../env/index.js'
-import type { ServerEnvironment } from './environment.js'
-import type { ClientKind } from './memory/memory-budget.js'
+import { WaitingCallMemory } from '../env/index.ts'
+import type { ServerEnvironment } from './environment.ts'
+import type { ClientKind } from './memory/memory-budget.ts'
 
 export type ClientMemoryEnvironment = Pick<ServerEnvironment, 'memory' | 'metrics'>
 

@@ -1,7 +1,7 @@
 // Dependencies of a server on the process that runs it.
 
-import type { LookupHost, ServerConfig } from './config/index.js'
-import type { MemberId } from '../base/index.js'
+import type { LookupHost, ServerConfig } from './config/index.ts'
+import type { MemberId } from '../base/index.ts'
 import type {
   BackendDirectories,
   BusyPoll,
@@ -15,16 +15,16 @@ import type {
   Resolver,
   Service,
   WitnessStore,
-} from '../env/index.js'
-import type { Directories } from '../host/index.js'
-import type { Member, MemberOptions, MemberParts } from '../member/index.js'
-import type { MetricsRegistry } from '../telemetry/metrics/index.js'
-import type { PeerNetworkOptions, RaftNetwork, Sockets } from '../net/index.js'
-import type { Bcrypt } from '../core/auth/index.js'
-import type { DiskStoreOptions } from '../storage/index.js'
-import type { PeerHttpGet } from './bootstrap/existing-cluster.js'
-import type { MemoryBudget } from './memory/memory-budget.js'
-import type { MachineFacts } from './start-report.js'
+} from '../env/index.ts'
+import type { Directories } from '../host/index.ts'
+import type { Member, MemberOptions, MemberParts } from '../member/index.ts'
+import type { MetricsRegistry } from '../telemetry/metrics/index.ts'
+import type { PeerNetworkOptions, RaftNetwork, Sockets } from '../net/index.ts'
+import type { Bcrypt } from '../core/auth/index.ts'
+import type { DiskStoreOptions } from '../storage/index.ts'
+import type { PeerHttpGet } from './bootstrap/existing-cluster.ts'
+import type { MemoryBudget } from './memory/memory-budget.ts'
+import type { MachineFacts } from './start-report.ts'
 
 /** Storage of a member's state. */
 export interface StateStorage {

@@ -1,8 +1,8 @@
 import t from 'tap'
-import { silentLogger } from '../env/index.js'
-import { HandClock } from '#support/env.js'
-import { MetricsRegistry } from '../telemetry/metrics/index.js'
-import { LoggedEventHistory } from './event-history.js'
+import { silentLogger } from '../env/index.ts'
+import { HandClock } from '#support/env.ts'
+import { MetricsRegistry } from '../telemetry/metrics/index.ts'
+import { LoggedEventHistory } from './event-history.ts'
 
 const setUp = () => {
   const lines: unknown[] = []

@@ -1,9 +1,9 @@
 // The member's event history. It logs each automatic action (a "step"), and each change in what the member waits for.
 // The latest entries are served at /quorate/journal, which the status page and `quorate status` read.
 
-import { hexId } from '../base/index.js'
-import type { Clock, Counter, EventHistory, LogFields, Logger, WaitCode } from '../env/index.js'
-import type { MetricsRegistry } from '../telemetry/metrics/index.js'
+import { hexId } from '../base/index.ts'
+import type { Clock, Counter, EventHistory, LogFields, Logger, WaitCode } from '../env/index.ts'
+import type { MetricsRegistry } from '../telemetry/metrics/index.ts'
 
 /** Number of automatic actions that are remembered; the oldest is dropped first. */
 const STEPS_MAX = 100

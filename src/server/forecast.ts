@@ -1,22 +1,22 @@
 // Predicts the steps of the next start, for `quorate verify --plan`. It reads the data directory once, and then
 // simulates each step as if it succeeded.
 
-import { NO_INDEX, NO_MEMBER, clusterId, errorCode, errorText } from '../base/index.js'
-import { type LookupHost, type ServerConfig, joinProblem, newClusterProblem } from './config/index.js'
-import { rootPasswordReader } from './auth/password-file.js'
-import { readLimits } from './wiring/limits.js'
-import { type ClientPortTls, type PeerTls, openClientTls, openPeerTls } from './ports/tls.js'
-import { startFailure } from './start-failed.js'
-import type { FirstStart } from '../member/index.js'
-import { NO_ROW_TOTALS, openLevelCopy, salvageLogIdentity } from '../storage/index.js'
-import { SNAP_DISK_WARNING, isSnapOnOtherDisk } from './bootstrap/directory-checks.js'
-import { DiskDataDir, type DiskEnvironment } from './bootstrap/disk-data-dir.js'
-import { totalFileBytes } from './bootstrap/disk-steps.js'
-import { whyNoBootstrap } from './bootstrap/formation/decide.js'
-import { readSeenCluster } from './bootstrap/formation/cluster-record.js'
-import { KnownCluster } from './bootstrap/formation/known-cluster.js'
-import { plannedClusterId, seenClusterError } from './bootstrap/new-member.js'
-import { otherPeerUrls } from './bootstrap/replace/replace.js'
+import { NO_INDEX, NO_MEMBER, clusterId, errorCode, errorText } from '../base/index.ts'
+import { type LookupHost, type ServerConfig, joinProblem, newClusterProblem } from './config/index.ts'
+import { rootPasswordReader } from './auth/password-file.ts'
+import { readLimits } from './wiring/limits.ts'
+import { type ClientPortTls, type PeerTls, openClientTls, openPeerTls } from './ports/tls.ts'
+import { startFailure } from './start-failed.ts'
+import type { FirstStart } from '../member/index.ts'
+import { NO_ROW_TOTALS, openLevelCopy, salvageLogIdentity } from '../storage/index.ts'
+import { SNAP_DISK_WARNING, isSnapOnOtherDisk } from './bootstrap/directory-checks.ts'
+import { DiskDataDir, type DiskEnvironment } from './bootstrap/disk-data-dir.ts'
+import { totalFileBytes } from './bootstrap/disk-steps.ts'
+import { whyNoBootstrap } from './bootstrap/formation/decide.ts'
+import { readSeenCluster } from './bootstrap/formation/cluster-record.ts'
+import { KnownCluster } from './bootstrap/formation/known-cluster.ts'
+import { plannedClusterId, seenClusterError } from './bootstrap/new-member.ts'
+import { otherPeerUrls } from './bootstrap/replace/replace.ts'
 import {
   FLAG_ORDER,
   type StartSettings,
@@ -25,9 +25,9 @@ import {
   startSettingsOf,
   resultsAfterStep,
   nextStep,
-} from './bootstrap/plan.js'
-import type { ReplacementRecord } from './bootstrap/replacement-record.js'
-import { EMPTY_DIRECTORY, type DirectorySurvey } from './bootstrap/survey.js'
+} from './bootstrap/plan.ts'
+import type { ReplacementRecord } from './bootstrap/replacement-record.ts'
+import { EMPTY_DIRECTORY, type DirectorySurvey } from './bootstrap/survey.ts'
 
 export interface ForecastStep {
   readonly kind: StartStep['kind']

@@ -1,7 +1,7 @@
-import { SERVER_VERSION, type ServerConfig, isGateOn } from './config/index.js'
-import type { MemberOptions } from '../member/index.js'
-import { GRPC_OVERHEAD_BYTES } from './memory/memory-budget.js'
-import { type ClientMemoryEnvironment, clientMemoryCheck, waitingRoomFor } from './client-room.js'
+import { SERVER_VERSION, type ServerConfig, isGateOn } from './config/index.ts'
+import type { MemberOptions } from '../member/index.ts'
+import { GRPC_OVERHEAD_BYTES } from './memory/memory-budget.ts'
+import { type ClientMemoryEnvironment, clientMemoryCheck, waitingRoomFor } from './client-room.ts'
 
 /** Size of applied changes at which the store is committed early, which bounds the memory that they take. */
 const BATCH_BYTES = 8 * 1024 * 1024

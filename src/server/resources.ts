@@ -1,6 +1,6 @@
 // A stack of open resources. Unlike an AsyncDisposableStack, it also closes what is added while it closes.
 
-import type { Logger } from '../env/index.js'
+import type { Logger } from '../env/index.ts'
 
 /** Closes what was added, newest first. A failure is logged, and the others are still closed. */
 export class Resources {

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { type MemberId, memberId } from '../base/index.js'
-import { type RollbackParts, decideOnEtcdDatabase } from './rollback.js'
+import { type MemberId, memberId } from '../base/index.ts'
+import { type RollbackParts, decideOnEtcdDatabase } from './rollback.ts'
 
 type Other = 'etcd' | 'quorate' | 'absent'
 

@@ -1,13 +1,13 @@
 // Decides whether a member maintains `member/snap/db` for a rollback to etcd, and how often
 // (`--quorate-etcd-database`).
 
-import { isLowerVersion } from '../base/index.js'
-import { SERVER_VERSION, type ServerConfig } from './config/index.js'
-import { type Backend, type FileSystem, type PeerNetwork, STORE_DIRECTORIES } from '../env/index.js'
-import type { LoadedState, OpenedMemberLog } from '../member/index.js'
-import { type KeepDecision, KeptDatabase, OLDEST_ETCD } from './import/index.js'
-import type { DiskSpace } from './disk/disk-space.js'
-import type { ServerEnvironment } from './environment.js'
+import { isLowerVersion } from '../base/index.ts'
+import { SERVER_VERSION, type ServerConfig } from './config/index.ts'
+import { type Backend, type FileSystem, type PeerNetwork, STORE_DIRECTORIES } from '../env/index.ts'
+import type { LoadedState, OpenedMemberLog } from '../member/index.ts'
+import { type KeepDecision, KeptDatabase, OLDEST_ETCD } from './import/index.ts'
+import type { DiskSpace } from './disk/disk-space.ts'
+import type { ServerEnvironment } from './environment.ts'
 
 export interface RollbackParts {
   /** Disk space of the data directory; undefined for an in-memory member. */

@@ -1,9 +1,9 @@
 // Runs a member's server, and reopens it when needed: a member without memory for two key indexes closes itself to
 // install a snapshot. The server program, embedded members and the simulator all use this.
 
-import type { ServerConfig } from './config/index.js'
-import type { ServerEnvironment } from './environment.js'
-import { Server } from './server.js'
+import type { ServerConfig } from './config/index.ts'
+import type { ServerEnvironment } from './environment.ts'
+import { Server } from './server.ts'
 
 export interface RunnerHost {
   /** Returns the environment of the next server. Nothing in it may keep an earlier server in memory. */

@@ -1,32 +1,32 @@
 // One complete server: opens its parts in order, and closes them in reverse.
 
-import { FIRST_AUTH_REVISION } from '../core/auth/index.js'
-import { type MemberId, hexId, parseS3Url } from '../base/index.js'
-import type { WitnessStore } from '../env/index.js'
-import type { LocalChannel } from '../api/invoker/index.js'
-import { SERVER_VERSION, type ServerConfig, urlTexts } from './config/index.js'
-import { type HealthSource, type MonitoringDeps, createMetricsHandler } from '../api/http/index.js'
-import { problemsFrom } from '../api/status/index.js'
-import type { Audit } from '../telemetry/audit/index.js'
-import type { Tracing } from '../telemetry/tracing/index.js'
-import { findMembers, openDataDir, serveWhileWaiting } from './wiring/bootstrap.js'
-import { CertificateExpiry } from './ports/certificate-expiry.js'
-import { ClusterChoice } from './wiring/cluster-choice.js'
-import { serveClients } from './wiring/clients.js'
-import { compactionText } from './disk/compaction-report.js'
-import type { ServerEnvironment } from './environment.js'
-import { rootPasswordReader } from './auth/password-file.js'
-import { LoggedEventHistory } from './event-history.js'
-import { readLimits } from './wiring/limits.js'
-import { openLogin } from './auth/login.js'
-import { MemberWiring, type Promotion } from './wiring/member.js'
-import { reportBudget } from './wiring/memory.js'
-import { httpAccessOptions, memberHealth, startingHealth } from './ports/endpoints.js'
-import { type Ports, openPorts, serveHttp } from './ports/ports.js'
-import { Resources } from './resources.js'
-import { StartFailed } from './start-failed.js'
-import { StartReport } from './start-report.js'
-import { BudgetedIndexBuilder } from './memory/budgeted-index-builder.js'
+import { FIRST_AUTH_REVISION } from '../core/auth/index.ts'
+import { type MemberId, hexId, parseS3Url } from '../base/index.ts'
+import type { WitnessStore } from '../env/index.ts'
+import type { LocalChannel } from '../api/invoker/index.ts'
+import { SERVER_VERSION, type ServerConfig, urlTexts } from './config/index.ts'
+import { type HealthSource, type MonitoringDeps, createMetricsHandler } from '../api/http/index.ts'
+import { problemsFrom } from '../api/status/index.ts'
+import type { Audit } from '../telemetry/audit/index.ts'
+import type { Tracing } from '../telemetry/tracing/index.ts'
+import { findMembers, openDataDir, serveWhileWaiting } from './wiring/bootstrap.ts'
+import { CertificateExpiry } from './ports/certificate-expiry.ts'
+import { ClusterChoice } from './wiring/cluster-choice.ts'
+import { serveClients } from './wiring/clients.ts'
+import { compactionText } from './disk/compaction-report.ts'
+import type { ServerEnvironment } from './environment.ts'
+import { rootPasswordReader } from './auth/password-file.ts'
+import { LoggedEventHistory } from './event-history.ts'
+import { readLimits } from './wiring/limits.ts'
+import { openLogin } from './auth/login.ts'
+import { MemberWiring, type Promotion } from './wiring/member.ts'
+import { reportBudget } from './wiring/memory.ts'
+import { httpAccessOptions, memberHealth, startingHealth } from './ports/endpoints.ts'
+import { type Ports, openPorts, serveHttp } from './ports/ports.ts'
+import { Resources } from './resources.ts'
+import { StartFailed } from './start-failed.ts'
+import { StartReport } from './start-report.ts'
+import { BudgetedIndexBuilder } from './memory/budgeted-index-builder.ts'
 
 const DIAL_CHECK_MS = 1_000
 /** Time that a restarted member waits for its peers to start, before it serves monitoring on the client port anyway. */
@@ -255,7 +255,7 @@ export class Server {
 async function openTracing(config: ServerConfig, env: ServerEnvironment): Promise<Tracing | undefined> {
   const { enabled, address, serviceName, instanceId, samplesPerMillion } = config.tracing
   if (!enabled) return undefined
-  const { Tracing } = await import('../telemetry/tracing/index.js')
+  const { Tracing } = await import('../telemetry/tracing/index.ts')
   const { clock, random, logger } = env
   logger.info('distributed tracing setup enabled')
   const serverVersion = SERVER_VERSION
@@ -274,7 +274,7 @@ async function openWitnessStore(
   const location = parseS3Url(witnessUrl)
   if (location === undefined) return undefined
   if (env.witnessStore !== undefined) return env.witnessStore(witnessUrl)
-  const { S3WitnessStore } = await import('../s3/witness-store.js')
+  const { S3WitnessStore } = await import('../s3/witness-store.ts')
   return resources.use(new S3WitnessStore(location, env.logger))
 }
 
@@ -284,7 +284,7 @@ async function openWitnessStore(
  */
 async function openAudit({ audit, name }: ServerConfig, env: ServerEnvironment): Promise<Audit | undefined> {
   if (audit === undefined) return undefined
-  const { Audit } = await import('../telemetry/audit/index.js')
+  const { Audit } = await import('../telemetry/audit/index.ts')
   try {
     return await Audit.open(audit, name, env)
   } catch (error) {

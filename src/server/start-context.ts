@@ -1,19 +1,19 @@
 // Parts of a server that exist before its member, and that each later stage of the start builds on.
 
-import type { Audit } from '../telemetry/audit/index.js'
-import type { ServerConfig } from './config/index.js'
-import type { MonitoringDeps } from '../api/http/index.js'
-import type { WitnessStore } from '../env/index.js'
-import type { Tracing } from '../telemetry/tracing/index.js'
-import type { PeerDialTls } from '../net/index.js'
-import type { DataDir } from './bootstrap/data-dir.js'
-import type { ServerEnvironment } from './environment.js'
-import type { LoggedEventHistory } from './event-history.js'
-import type { Limits } from './limits/index.js'
-import type { Ports } from './ports/ports.js'
-import type { Resources } from './resources.js'
-import type { StartReport } from './start-report.js'
-import type { BudgetedIndexBuilder } from './memory/budgeted-index-builder.js'
+import type { Audit } from '../telemetry/audit/index.ts'
+import type { ServerConfig } from './config/index.ts'
+import type { MonitoringDeps } from '../api/http/index.ts'
+import type { WitnessStore } from '../env/index.ts'
+import type { Tracing } from '../telemetry/tracing/index.ts'
+import type { PeerDialTls } from '../net/index.ts'
+import type { DataDir } from './bootstrap/data-dir.ts'
+import type { ServerEnvironment } from './environment.ts'
+import type { LoggedEventHistory } from './event-history.ts'
+import type { Limits } from './limits/index.ts'
+import type { Ports } from './ports/ports.ts'
+import type { Resources } from './resources.ts'
+import type { StartReport } from './start-report.ts'
+import type { BudgetedIndexBuilder } from './memory/budgeted-index-builder.ts'
 
 export interface StartContext {
   /** The configuration, with port 0 replaced by the bound port, and with any members found in SRV records. */

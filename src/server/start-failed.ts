@@ -1,12 +1,12 @@
 // Errors of a failed start, with the log lines that report them.
 
-import { type MemberId, errorText, hexId } from '../base/index.js'
-import { EntriesLost } from '../core/raft/index.js'
-import { DiskLost } from './bootstrap/lost-disk.js'
-import { FileLocked, KeyRefused, type LogFields } from '../env/index.js'
-import { DataInconsistent, VersionTooLow } from '../member/index.js'
-import { ImportRefused } from './import/index.js'
-import { BboltCorrupt, OriginMismatch, WalCorrupt } from '../storage/index.js'
+import { type MemberId, errorText, hexId } from '../base/index.ts'
+import { EntriesLost } from '../core/raft/index.ts'
+import { DiskLost } from './bootstrap/lost-disk.ts'
+import { FileLocked, KeyRefused, type LogFields } from '../env/index.ts'
+import { DataInconsistent, VersionTooLow } from '../member/index.ts'
+import { ImportRefused } from './import/index.ts'
+import { BboltCorrupt, OriginMismatch, WalCorrupt } from '../storage/index.ts'
 
 /** An error that ends the start. Its message, fields and level become the final log line. */
 export class StartFailed extends Error {

@@ -1,6 +1,6 @@
 import t from 'tap'
-import type { LogFields, Logger } from '../env/index.js'
-import { StartReport } from './start-report.js'
+import type { LogFields, Logger } from '../env/index.ts'
+import { StartReport } from './start-report.ts'
 
 t.test('reports how the first election is accelerated', (t) => {
   const lines = (members: number, initial: number, advances = true): unknown[] => {

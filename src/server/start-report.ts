@@ -1,10 +1,10 @@
 // Logs the server's start and stop in etcd's words and order, because scripts and test frameworks wait for these lines.
 
-import { BUILD, hexId, formatMs } from '../base/index.js'
-import { SERVER_VERSION, type ServerConfig, urlTexts } from './config/index.js'
-import type { Clock, Logger } from '../env/index.js'
-import type { Member, OpenedMemberLog } from '../member/index.js'
-import type { ServicePort } from '../net/index.js'
+import { BUILD, hexId, formatMs } from '../base/index.ts'
+import { SERVER_VERSION, type ServerConfig, urlTexts } from './config/index.ts'
+import type { Clock, Logger } from '../env/index.ts'
+import type { Member, OpenedMemberLog } from '../member/index.ts'
+import type { ServicePort } from '../net/index.ts'
 
 /** Properties of the machine for the log line `starting an etcd server`. */
 export interface MachineFacts {

@@ -2,7 +2,7 @@
 // load that code.
 
 import { dirname } from 'node:path'
-import { type FileSystem, STORE_DIRECTORIES } from '../env/index.js'
+import { type FileSystem, STORE_DIRECTORIES } from '../env/index.ts'
 
 export const KEYRING_FILES = ['keyring', 'keyring.copy'] as const
 

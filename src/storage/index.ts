@@ -1,26 +1,26 @@
 // The store on disk.
-export { BackendLocked, LevelLogMissing, levelDirectories, NoRoomForCopy, openLevelCopy } from './leveldb/index.js'
-export { type DiskStoreOptions, valueFilesMaxOf } from './values/disk-store.js'
-export { type FoundRow, SalvagedStore } from './values/salvage-store.js'
-export { openCatalogue, openDiskStore } from './values/open-store.js'
+export { BackendLocked, LevelLogMissing, levelDirectories, NoRoomForCopy, openLevelCopy } from './leveldb/index.ts'
+export { type DiskStoreOptions, valueFilesMaxOf } from './values/disk-store.ts'
+export { type FoundRow, SalvagedStore } from './values/salvage-store.ts'
+export { openCatalogue, openDiskStore } from './values/open-store.ts'
 export {
   NO_ROW_TOTALS,
   type StoreSurvey,
   type StoreRowTotals,
   storeBytesOf,
   surveyStore,
-} from './values/survey-store.js'
+} from './values/survey-store.ts'
 
 // etcd's log and snapshot files.
-export { WalCorrupt, MalformedRecord } from './format/errors.js'
-export { createWal, cutTail, hasWal, inspectWal, openWal, readWal } from './wal/open.js'
-export type { TornTail } from './wal/recover.js'
-export { salvageLog, visitEntries } from './wal/salvage.js'
-export { sealLog } from './wal/seal-log.js'
-export { emptyBootstrapEndIndex, salvageLogIdentity } from './wal/survey.js'
-export { SEGMENT_BYTES, type Wal, type WalOptions } from './wal/wal.js'
+export { WalCorrupt, MalformedRecord } from './format/errors.ts'
+export { createWal, cutTail, hasWal, inspectWal, openWal, readWal } from './wal/open.ts'
+export type { TornTail } from './wal/recover.ts'
+export { salvageLog, visitEntries } from './wal/salvage.ts'
+export { sealLog } from './wal/seal-log.ts'
+export { emptyBootstrapEndIndex, salvageLogIdentity } from './wal/survey.ts'
+export { SEGMENT_BYTES, type Wal, type WalOptions } from './wal/wal.ts'
 
-export { isBrokenSegment, isSegment } from './format/segment-name.js'
+export { isBrokenSegment, isSegment } from './format/segment-name.ts'
 export {
   ARRIVING_DATABASE,
   isAbandonedDatabase,
@@ -32,14 +32,14 @@ export {
   listSnapFiles,
   readSnapFile,
   receivedDatabaseName,
-} from './snap/snap-directory.js'
-export { decodeV2Store, encodeV2Store } from './snap/v2-store.js'
+} from './snap/snap-directory.ts'
+export { decodeV2Store, encodeV2Store } from './snap/v2-store.ts'
 
 // etcd's database files.
-export * from './bbolt/index.js'
+export * from './bbolt/index.ts'
 
 // Small files of a member.
-export { ENCRYPTION_GUARD, KEYRING_FILES, finishSealing, isEncrypted, removeKeyring } from './encrypted-directory.js'
+export { ENCRYPTION_GUARD, KEYRING_FILES, finishSealing, isEncrypted, removeKeyring } from './encrypted-directory.ts'
 export {
   OriginMismatch,
   type StoreOriginMark,
@@ -49,12 +49,12 @@ export {
   readMarks,
   storeMismatch,
   writeMark,
-} from './store-mark.js'
-export { writeTextAtomically } from './whole-file.js'
+} from './store-mark.ts'
+export { writeTextAtomically } from './whole-file.ts'
 
 // The names of a member's files, as opposed to the operator's.
-export * from './member-files.js'
+export * from './member-files.ts'
 
 // Storage in memory, for members without a disk.
-export * from './memory/index.js'
-export { replaceOutput } from './output-file.js'
+export * from './memory/index.ts'
+export { replaceOutput } from './output-file.ts'

@@ -1,8 +1,8 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import * as log from './format/segment-name.js'
-import { isOwnPath, movedLogName, etcdOriginalsDirName } from './member-files.js'
-import { ARRIVING_DATABASE, receivedDatabaseName, snapFileName } from './snap/snap-directory.js'
+import { seededRandom } from '#support/base.ts'
+import * as log from './format/segment-name.ts'
+import { isOwnPath, movedLogName, etcdOriginalsDirName } from './member-files.ts'
+import { ARRIVING_DATABASE, receivedDatabaseName, snapFileName } from './snap/snap-directory.ts'
 
 t.test('recognises each name that is made, but not with an addition or in another directory', async (t) => {
   const random = seededRandom()

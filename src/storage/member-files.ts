@@ -5,13 +5,13 @@
 // A name is the member's if etcd, LevelDB or any release of quorate uses it in that kind of directory.
 
 import { resolve } from 'node:path'
-import { type FileSystem, LOG_RESERVE_FILE, RESERVE_FILE } from '../env/index.js'
-import { ENCRYPTION_GUARD, KEYRING_FILES } from './encrypted-directory.js'
-import { isBrokenSegment, isLogTemporary, isSegment } from './format/segment-name.js'
-import { COPY_DIRECTORY, isLevelFile } from './leveldb/index.js'
-import { TICKET_FILE, isReceivedDatabase, isSnapDirectoryFile, receivedDatabaseName } from './snap/snap-directory.js'
-import { fileNumberOf } from './values/value-file.js'
-import { isMarkFile } from './store-mark.js'
+import { type FileSystem, LOG_RESERVE_FILE, RESERVE_FILE } from '../env/index.ts'
+import { ENCRYPTION_GUARD, KEYRING_FILES } from './encrypted-directory.ts'
+import { isBrokenSegment, isLogTemporary, isSegment } from './format/segment-name.ts'
+import { COPY_DIRECTORY, isLevelFile } from './leveldb/index.ts'
+import { TICKET_FILE, isReceivedDatabase, isSnapDirectoryFile, receivedDatabaseName } from './snap/snap-directory.ts'
+import { fileNumberOf } from './values/value-file.ts'
+import { isMarkFile } from './store-mark.ts'
 
 export const memberDirIn = (dataDir: string): string => `${dataDir}/member`
 /** Returns the default directory of the WAL, used when `--wal-dir` is not set. */

@@ -2,7 +2,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { basename, dirname } from 'node:path'
-import { type FileHandle, FileLocked, type FileSystem, replaceFile } from '../env/index.js'
+import { type FileHandle, FileLocked, type FileSystem, replaceFile } from '../env/index.ts'
 
 /** Suffix of an unfinished output file: `.run-ID.part`, or just `.part` from etcdctl and releases up to 0.7.0. */
 const PART_ENDING = /^(?:\.run-[\da-f]{8})?\.part$/

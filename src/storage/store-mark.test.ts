@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
 import t from 'tap'
-import { forSeeds, seedsToRun } from '#support/base.js'
-import { matches } from '#support/match.js'
-import { type Origin, clusterId, memberId } from '../base/index.js'
-import { nodeFileSystem } from '../host/index.js'
-import { parseMark, readMarks, storeMismatch, writeMark } from './store-mark.js'
+import { forSeeds, seedsToRun } from '#support/base.ts'
+import { matches } from '#support/match.ts'
+import { type Origin, clusterId, memberId } from '../base/index.ts'
+import { nodeFileSystem } from '../host/index.ts'
+import { parseMark, readMarks, storeMismatch, writeMark } from './store-mark.ts'
 
 const ORIGINS: readonly Origin[] = ['unknown', 'empty', 'revision-7-0123456789abcdef']
 const LOG = { clusterId: clusterId(1n), memberId: memberId(2n), origin: 'empty' } as const

@@ -19,9 +19,9 @@ import {
   originText,
   parseHistoryName,
   parseOrigin,
-} from '../base/index.js'
-import type { FileSystem } from '../env/index.js'
-import type { Metadata } from './format/messages.js'
+} from '../base/index.ts'
+import type { FileSystem } from '../env/index.ts'
+import type { Metadata } from './format/messages.ts'
 
 export interface StoreOriginMark {
   readonly log: Metadata

@@ -1,4 +1,4 @@
-import { type FileSystem, replaceFile } from '../env/index.js'
+import { type FileSystem, replaceFile } from '../env/index.ts'
 
 /** Writes a small text file atomically and durably. */
 export const writeTextAtomically = (fs: FileSystem, directory: string, name: string, text: string): Promise<void> =>

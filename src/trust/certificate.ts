@@ -1,8 +1,8 @@
 // Decodes a certificate (RFC 5280, 4.1) into a record. It checks only the structure; rules.ts judges the values.
 
 import type { X509Certificate } from 'node:crypto'
-import { type DerItem, DerReader, Tag, requireValidDer, constructedContextTag, primitiveContextTag } from './der.js'
-import { Extension, KeyType, Pss } from './oids.js'
+import { type DerItem, DerReader, Tag, requireValidDer, constructedContextTag, primitiveContextTag } from './der.ts'
+import { Extension, KeyType, Pss } from './oids.ts'
 
 /** Subject alternative names, or the entries of a name constraint. In a constraint, each IP is followed by its mask. */
 export interface X509GeneralNames {

@@ -1,7 +1,7 @@
 import { OctetString, Sequence } from 'asn1js'
 import t from 'tap'
-import { seededRandom, seedsToRun } from '#support/base.js'
-import { type DerItem, DerReader, MalformedDer } from './der.js'
+import { seededRandom, seedsToRun } from '#support/base.ts'
+import { type DerItem, DerReader, MalformedDer } from './der.ts'
 
 const derItems = (bytes: Buffer): DerItem[] => new DerReader(bytes).all((reader) => reader.item())
 

@@ -1,7 +1,7 @@
-export { MalformedDer } from './der.js'
-export { matchesHost } from './names.js'
-export { Extension, Signature, Usage } from './oids.js'
-export { revokedSerialsIn } from './revocation-list.js'
+export { MalformedDer } from './der.ts'
+export { matchesHost } from './names.ts'
+export { Extension, Signature, Usage } from './oids.ts'
+export { revokedSerialsIn } from './revocation-list.ts'
 export {
   type ServerVerifyOptions,
   clientCasOf,
@@ -13,9 +13,9 @@ export {
   deferredVerifyOptions,
   withGoKeySizes,
   CertificateRefused,
-} from './sockets.js'
-export { systemCas } from './system-cas.js'
-export { type Warn, readCaBundle, readCertAndKey } from './tls-files.js'
-export { type TlsInput, tlsInput } from './tls-input.js'
-export { certificateValidityProblem } from './validity.js'
-export { TrustedCas, certificatesIn, forbiddenHost } from './verify.js'
+} from './sockets.ts'
+export { systemCas } from './system-cas.ts'
+export { type Warn, readCaBundle, readCertAndKey } from './tls-files.ts'
+export { type TlsInput, tlsInput } from './tls-input.ts'
+export { certificateValidityProblem } from './validity.ts'
+export { TrustedCas, certificatesIn, forbiddenHost } from './verify.ts'

@@ -1,7 +1,7 @@
 // Compares the names in a certificate with a host, and with the name constraints of a CA, as Go does.
 
-import { ipBytes } from '../base/index.js'
-import type { Certificate, X509GeneralNames } from './certificate.js'
+import { ipBytes } from '../base/index.ts'
+import type { Certificate, X509GeneralNames } from './certificate.ts'
 
 const HOST = /^\w[\w-]*(\.\w[\w-]*)*$/
 /** A domain without empty labels, spaces or a final dot. */

@@ -1,6 +1,6 @@
 // Decodes the serial numbers of a revocation list (RFC 5280, 5.1). Like etcd it checks neither signature nor dates.
 
-import { DerReader, Tag, requireValidDer, constructedContextTag, signedInteger } from './der.js'
+import { DerReader, Tag, requireValidDer, constructedContextTag, signedInteger } from './der.ts'
 
 /** Formats a serial number as etcd compares and logs it: in lower-case hex, without sign and leading zeros. */
 export const serialText = (hex: string): string => hex.toLowerCase().replace(/^-?0*(?=.)/, '')

@@ -3,12 +3,12 @@
 // test/compat/certificates/rules.test.ts compares them with Go, and demands that each one fires.
 
 import { isUtf8 } from 'node:buffer'
-import { ipBytes } from '../base/index.js'
-import type { Certificate, X509GeneralNames } from './certificate.js'
-import { type DerItem, Tag } from './der.js'
-import { nameConstraintViolation, hostMismatchReason } from './names.js'
-import { Curve, Extension, HASH_BYTES, KeyType, Signature, Usage } from './oids.js'
-import { validityPeriodProblem } from './validity.js'
+import { ipBytes } from '../base/index.ts'
+import type { Certificate, X509GeneralNames } from './certificate.ts'
+import { type DerItem, Tag } from './der.ts'
+import { nameConstraintViolation, hostMismatchReason } from './names.ts'
+import { Curve, Extension, HASH_BYTES, KeyType, Signature, Usage } from './oids.ts'
+import { validityPeriodProblem } from './validity.ts'
 
 export interface VerificationPurpose {
   readonly usage: 'server' | 'client'

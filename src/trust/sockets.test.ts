@@ -6,8 +6,8 @@ import { syncBuiltinESMExports } from 'node:module'
 import type { AddressInfo } from 'node:net'
 import tls from 'node:tls'
 import t from 'tap'
-import { CertificateLab } from '#support/net/tls/certificates.js'
-import { type ServerVerifyOptions, connectTrusted, deferredVerifyContext } from './sockets.js'
+import { CertificateLab } from '#support/net/tls/certificates.ts'
+import { type ServerVerifyOptions, connectTrusted, deferredVerifyContext } from './sockets.ts'
 
 const lab = new CertificateLab()
 t.teardown(() => lab.close())

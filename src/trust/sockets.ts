@@ -13,12 +13,12 @@ import {
   connect,
   createSecureContext,
 } from 'node:tls'
-import { asError } from '../base/index.js'
-import { PemParseCache } from './pem-parse-cache.js'
-import { serialText } from './revocation-list.js'
-import { type VerificationPurpose, UNKNOWN_CA } from './rules.js'
-import { systemCas } from './system-cas.js'
-import { type RuleViolation, TrustedCas } from './verify.js'
+import { asError } from '../base/index.ts'
+import { PemParseCache } from './pem-parse-cache.ts'
+import { serialText } from './revocation-list.ts'
+import { type VerificationPurpose, UNKNOWN_CA } from './rules.ts'
+import { systemCas } from './system-cas.ts'
+import { type RuleViolation, TrustedCas } from './verify.ts'
 
 /** Options of `tls.connect`, with some of our own. */
 export interface ServerVerifyOptions extends ConnectionOptions {

@@ -5,9 +5,9 @@
 import { readdirSync, statSync } from 'node:fs'
 import { join, delimiter } from 'node:path'
 import { rootCertificates } from 'node:tls'
-import { encodePem, readPem } from '../base/index.js'
-import { readOperatorFileSync } from '../files/index.js'
-import { TrustedCas, isCertificateBlock } from './verify.js'
+import { encodePem, readPem } from '../base/index.ts'
+import { readOperatorFileSync } from '../files/index.ts'
+import { TrustedCas, isCertificateBlock } from './verify.ts'
 
 export interface SystemCas {
   readonly all: TrustedCas

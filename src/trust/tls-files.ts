@@ -1,7 +1,7 @@
 // Reads the CAs, certificates and keys that a command or a variable names.
 
-import { readOperatorFileSync } from '../files/index.js'
-import { type TlsInput, tlsInput } from './tls-input.js'
+import { readOperatorFileSync } from '../files/index.ts'
+import { type TlsInput, tlsInput } from './tls-input.ts'
 
 export type Warn = (text: string) => void
 

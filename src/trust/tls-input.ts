@@ -1,7 +1,7 @@
 // Prepares the CAs, certificate or key of a command or of the client for OpenSSL.
 
-import { firstPrivateKeyBlock, pemFailureHint, encodePem, readPem } from '../base/index.js'
-import { isCertificateBlock, parseCertificateBlock } from './verify.js'
+import { firstPrivateKeyBlock, pemFailureHint, encodePem, readPem } from '../base/index.ts'
+import { isCertificateBlock, parseCertificateBlock } from './verify.ts'
 
 export interface TlsInput {
   /** The relevant blocks, encoded again. It is empty if there are none; as a list of CAs, that trusts nobody. */

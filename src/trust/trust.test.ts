@@ -7,19 +7,19 @@ import type { AddressInfo } from 'node:net'
 import { delimiter } from 'node:path'
 import { type TLSSocket, connect, createServer, rootCertificates } from 'node:tls'
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { CertificateLab } from '#support/net/tls/certificates.js'
-import { hostMismatchReason } from './names.js'
-import { serialText } from './revocation-list.js'
+import { matches } from '#support/match.ts'
+import { CertificateLab } from '#support/net/tls/certificates.ts'
+import { hostMismatchReason } from './names.ts'
+import { serialText } from './revocation-list.ts'
 import {
   clientCasOf,
   clientCertificateError,
   deferredVerifyOptions,
   openCertificateError,
   serverCertificateError,
-} from './sockets.js'
-import { readSystemCas } from './system-cas.js'
-import { TrustedCas } from './verify.js'
+} from './sockets.ts'
+import { readSystemCas } from './system-cas.ts'
+import { TrustedCas } from './verify.ts'
 
 const lab = new CertificateLab()
 t.teardown(() => lab.close())

@@ -6,10 +6,10 @@
 // signed are used.
 
 import { X509Certificate, createHash } from 'node:crypto'
-import { type PemBlock, decodePem, ipBytes, encodePem } from '../base/index.js'
-import { type Certificate, decodeCertificate } from './certificate.js'
-import { MalformedDer } from './der.js'
-import { nameConstraintViolation } from './names.js'
+import { type PemBlock, decodePem, ipBytes, encodePem } from '../base/index.ts'
+import { type Certificate, decodeCertificate } from './certificate.ts'
+import { MalformedDer } from './der.ts'
+import { nameConstraintViolation } from './names.ts'
 import {
   WELL_FORMEDNESS_RULES,
   PATH_RULES,
@@ -17,7 +17,7 @@ import {
   type Rule,
   type RuleRefusal,
   UNKNOWN_CA,
-} from './rules.js'
+} from './rules.ts'
 
 export interface RuleViolation extends RuleRefusal {
   /** Name of a rule in rules.ts, or of one of the three here: `structure`, `signed path` and `steps`. */

@@ -5,7 +5,7 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { mustFindTool, repositoryRoot } from '../support/repository.js'
+import { mustFindTool, repositoryRoot } from '../support/repository.ts'
 
 const DIRECTORY = join(repositoryRoot, 'scripts/executable')
 const PATH = join(DIRECTORY, 'entry-code.json')

@@ -6,7 +6,7 @@ import { constants } from 'node:os'
 import { join } from 'node:path'
 import { getSystemErrorMap } from 'node:util'
 import t from 'tap'
-import { repositoryRoot } from '../support/repository.js'
+import { repositoryRoot } from '../support/repository.ts'
 
 t.test('each system error that the source names has that name in Node.js', async (t) => {
   const known = new Set([...getSystemErrorMap().values()].map(([name]) => name))

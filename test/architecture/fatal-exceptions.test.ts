@@ -6,7 +6,7 @@ import { readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 
-const root = join(import.meta.dirname, '../../../src')
+const root = join(import.meta.dirname, '../../src')
 
 /** The proxy has no interface between its edge and its state. These classes hold its cache, watches and renewals. */
 const OF_THE_PROXY = ['KeepAliveLane', 'LeasedKeyCache', 'RangeCache', 'WatchCoalescer', 'WatchLane']

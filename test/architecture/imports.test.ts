@@ -5,9 +5,9 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import t from 'tap'
-import { slashed } from '#support/host/platform.js'
+import { slashed } from '#support/host/platform.ts'
 
-const root = join(import.meta.dirname, '../../../src')
+const root = join(import.meta.dirname, '../../src')
 
 const basics = ['base', 'env', 'proto']
 const state = ['core/mvcc', 'core/lease', 'core/auth', 'core/apply']
@@ -107,24 +107,24 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
 /** Entry points beside `index.ts`: code that a plain start does not load, and types that ship alone. */
 const OTHER_ENTRY_POINTS: ReadonlySet<string> = new Set([
   // The status page loads nothing else of base/, which needs Node.js.
-  'base/json-fields.js',
-  'proto/json/index.js',
-  'client/api.js',
-  'server/embed/api.js',
-  'server/embed/flag-options.js',
-  'server/embed/options.js',
-  'server/supervisor/directory.js',
-  'server/supervisor/free-ports.js',
-  'server/supervisor/messages.js',
-  'net/http-client.js',
-  'backup/archive/s3/index.js',
-  's3/witness-store.js',
+  'base/json-fields.ts',
+  'proto/json/index.ts',
+  'client/api.ts',
+  'server/embed/api.ts',
+  'server/embed/flag-options.ts',
+  'server/embed/options.ts',
+  'server/supervisor/directory.ts',
+  'server/supervisor/free-ports.ts',
+  'server/supervisor/messages.ts',
+  'net/http-client.ts',
+  'backup/archive/s3/index.ts',
+  's3/witness-store.ts',
 ])
 
 interface Import {
   /** The importing file, below `src/`. */
   readonly file: string
-  /** The imported file, below `src/`, with the extension `.js`. */
+  /** The imported file, below `src/`, with the extension `.ts`. */
   readonly path: string
 }
 
@@ -147,8 +147,8 @@ const violation = ({ file, path }: Import): string | undefined => {
   if (allowed === undefined) return `${file}: no import rule covers it`
   if (to === from) return undefined
   if (!allowed.includes(to)) return `${file}: ${from}/ may not import ${to}/`
-  if (path !== `${to}/index.js` && !OTHER_ENTRY_POINTS.has(path))
-    return `${file}: imports ${path}, not the entry point ${to}/index.js`
+  if (path !== `${to}/index.ts` && !OTHER_ENTRY_POINTS.has(path))
+    return `${file}: imports ${path}, not the entry point ${to}/index.ts`
   return undefined
 }
 
@@ -213,7 +213,7 @@ t.test('only tests import test support', async (t) => {
 
 t.test('there are no import cycles', async (t) => {
   const graph = new Map(
-    product.map((file, i) => [belowRoot(file), imports[i]!.map(({ path }) => path.replace(/\.js$/, '.ts'))]),
+    product.map((file, i) => [belowRoot(file), imports[i]!.map(({ path }) => path.replace(/\.ts$/, '.ts'))]),
   )
   t.equal(cycleIn(graph)?.join(' -> '), undefined)
 })
@@ -236,9 +236,9 @@ t.test('the rules name the existing modules, and so does the linter', async (t) 
 t.test('detects forbidden imports and cycles', async (t) => {
   const file = join(root, 'core/raft/node.ts')
   const check = (source: string) => importsOf(file, source).map(violation)
-  t.match(check(`import type { Wal } from '../../storage/index.js'`)[0], /may not import storage/)
-  t.match(check(`export * from '../../base/bytes.js'`)[0], /not the entry point/)
-  t.same(check(`import { invariant } from '../../base/index.js'`), [undefined])
+  t.match(check(`import type { Wal } from '../../storage/index.ts'`)[0], /may not import storage/)
+  t.match(check(`export * from '../../base/bytes.ts'`)[0], /not the entry point/)
+  t.same(check(`import { invariant } from '../../base/index.ts'`), [undefined])
   const graph = new Map([
     ['a', ['b']],
     ['b', ['c', 'd']],
@@ -247,8 +247,8 @@ t.test('detects forbidden imports and cycles', async (t) => {
   ])
   t.same(cycleIn(graph), ['b', 'd', 'b'])
   t.equal(cycleIn(new Map([...graph, ['d', ['c']]])), undefined)
-  const there = { file: 'member/a/deep/x.ts', path: 'member/b/y.js' }
-  const back = { file: 'member/b/z.ts', path: 'member/a/w.js' }
+  const there = { file: 'member/a/deep/x.ts', path: 'member/b/y.ts' }
+  const back = { file: 'member/b/z.ts', path: 'member/a/w.ts' }
   t.same(cycleIn(directoryGraph([there, back])), ['member/a', 'member/b', 'member/a'])
-  t.equal(cycleIn(directoryGraph([there, { ...back, path: 'member/api.js' }])), undefined)
+  t.equal(cycleIn(directoryGraph([there, { ...back, path: 'member/api.ts' }])), undefined)
 })

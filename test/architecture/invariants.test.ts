@@ -5,11 +5,11 @@
 import { readFileSync, readdirSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import t from 'tap'
-import { assertAscending } from '#src/base/index.js'
-import { FAILOVER_DELAY_MS } from '#src/client/failover/probes.js'
-import { BRIEF_WAIT_MS } from '#src/member/inflight/brief-wait.js'
+import { assertAscending } from '#src/base/index.ts'
+import { FAILOVER_DELAY_MS } from '#src/client/failover/probes.ts'
+import { BRIEF_WAIT_MS } from '#src/member/inflight/brief-wait.ts'
 
-const root = join(import.meta.dirname, '../../..')
+const root = join(import.meta.dirname, '../..')
 
 const filesIn = (directory: string): string[] =>
   readdirSync(join(root, directory), { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.ts'))

@@ -3,7 +3,7 @@
 import { readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { repositoryRoot } from '../support/repository.js'
+import { repositoryRoot } from '../support/repository.ts'
 
 /** Our own methods of the same name, which register a listener. */
 const NO_SERVERS = /\b(?:commits|readBuffers)\.listen\(|\bsocket\.listen\(\{/g

@@ -5,8 +5,8 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { authpb, etcdserverpb as pb, leasepb, mvccpb, quoratepb, quoratepeer, raftpb, walpb } from '#src/proto/index.js'
-import { repositoryRoot } from '../support/repository.js'
+import { authpb, etcdserverpb as pb, leasepb, mvccpb, quoratepb, quoratepeer, raftpb, walpb } from '#src/proto/index.ts'
+import { repositoryRoot } from '../support/repository.ts'
 
 const W_FIELDS = 'tools/cli/etcdctl/print/fields.ts'
 

@@ -4,8 +4,8 @@ import { readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import ts from 'typescript'
-import { errors } from '#src/proto/index.js'
-import { repositoryRoot } from '../support/repository.js'
+import { errors } from '#src/proto/index.ts'
+import { repositoryRoot } from '../support/repository.ts'
 
 /** Files that match texts which are not ours and come without a code, by whose they are. etcd's errors need no entry. */
 const FOREIGN = Object.values({

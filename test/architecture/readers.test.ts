@@ -5,7 +5,7 @@ import { readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 
-const root = join(import.meta.dirname, '../../../src')
+const root = join(import.meta.dirname, '../../src')
 
 const READS = /\b(?:readFile(?:Sync)?|createReadStream|readSync|openAsBlob)\b|\bopen(?:Sync)?\([^()]*, '(?:r|read)'\)/
 

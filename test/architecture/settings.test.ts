@@ -6,11 +6,11 @@
 import { join, relative } from 'node:path'
 import ts from 'typescript'
 import t from 'tap'
-import { type ServerConfig, UNKNOWN_PLATFORM, loadConfig } from '#src/server/config/index.js'
-import { GATE_SPECS } from '#src/server/config/feature-gates.js'
-import type { FlagEffect, FlagKind } from '#src/server/config/flag-row.js'
-import { FLAG_NAMES, type FlagName, fileKeyOf, flagDefinition } from '#src/server/config/flag-table.js'
-import { repositoryRoot } from '../support/repository.js'
+import { type ServerConfig, UNKNOWN_PLATFORM, loadConfig } from '#src/server/config/index.ts'
+import { GATE_SPECS } from '#src/server/config/feature-gates.ts'
+import type { FlagEffect, FlagKind } from '#src/server/config/flag-row.ts'
+import { FLAG_NAMES, type FlagName, fileKeyOf, flagDefinition } from '#src/server/config/flag-table.ts'
+import { repositoryRoot } from '../support/repository.ts'
 
 /** Valid values other than the defaults, by type of the flag. */
 const OTHER: Readonly<Record<Exclude<FlagKind, 'bool' | 'ignored'>, string>> = {
@@ -114,8 +114,8 @@ const findSettings = (): {
   const file = ts.readConfigFile(join(repositoryRoot, 'tsconfig.json'), (path) => ts.sys.readFile(path))
   const { fileNames, options } = ts.parseJsonConfigFileContent(file.config, ts.sys, repositoryRoot)
   const program = ts.createProgram(
-    fileNames.filter((name) => !name.endsWith('.test.ts')),
-    { ...options, noEmit: true, incremental: false, composite: false },
+    fileNames.filter((name) => name.includes('/src/') && !name.endsWith('.test.ts')),
+    { ...options, incremental: false },
   )
   const checker = program.getTypeChecker()
   const declared = new Set<string>()

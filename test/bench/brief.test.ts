@@ -1,12 +1,12 @@
 // Runs every program of bench/ with --brief, so that none rots unnoticed. No figure is judged.
 //
-// Runs: nightly, long
+// Runs: release, long
 // Needs: etcd 3.7, etcdctl 3.7, etcdutl 3.7, go, openssl, minio
 import { readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { repositoryRoot } from '../support/repository.js'
-import { Workbench } from '../support/workbench.js'
+import { repositoryRoot } from '../support/repository.ts'
+import { Workbench } from '../support/workbench.ts'
 
 const BENCH = join(repositoryRoot, 'bench')
 /** Flags that make a program run other code. */

@@ -2,9 +2,9 @@
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { containing, matches } from '#support/match.js'
-import { repositoryRoot } from '../support/repository.js'
-import { Workbench } from '../support/workbench.js'
+import { containing, matches } from '#support/match.ts'
+import { repositoryRoot } from '../support/repository.ts'
+import { Workbench } from '../support/workbench.ts'
 
 const workbench = new Workbench(t)
 

@@ -3,9 +3,9 @@ import { execFileSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { constants } from 'node:os'
 import { join } from 'node:path'
-import type { SeededRandom } from '#support/base.js'
-import { cleanEnvironment } from '../support/child.js'
-import { missing, repositoryRoot } from '../support/repository.js'
+import type { SeededRandom } from '#support/base.ts'
+import { cleanEnvironment } from '../support/child.ts'
+import { missing, repositoryRoot } from '../support/repository.ts'
 
 const LOG = '/wal/'
 /** Segments of the log and the next one, `.snap` files, and each kind of file of the store. */

@@ -4,16 +4,16 @@
 // Runs: computing
 import assert from 'node:assert/strict'
 import t from 'tap'
-import { EMPTY_BYTES, NO_LEASE, keyOf } from '#src/base/index.js'
-import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
-import { BUCKETS, type Backend, silentLogger } from '#src/env/index.js'
-import { quickClock } from '#support/env.js'
-import { matches } from '#support/match.js'
-import { type FirstStart, startLog } from '#src/member/index.js'
-import { appliedIndexOf, catchUpStore, openNewestStore } from '#src/member/snapshot/stores.js'
-import { restoreMember } from '#src/server/import/index.js'
-import { directoriesIn } from '#support/server/import.js'
-import { encodeKeyValue } from '#src/proto/index.js'
+import { EMPTY_BYTES, NO_LEASE, keyOf } from '#src/base/index.ts'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.ts'
+import { BUCKETS, type Backend, silentLogger } from '#src/env/index.ts'
+import { quickClock } from '#support/env.ts'
+import { matches } from '#support/match.ts'
+import { type FirstStart, startLog } from '#src/member/index.ts'
+import { appliedIndexOf, catchUpStore, openNewestStore } from '#src/member/snapshot/stores.ts'
+import { restoreMember } from '#src/server/import/index.ts'
+import { directoriesIn } from '#support/server/import.ts'
+import { encodeKeyValue } from '#src/proto/index.ts'
 import {
   type LeafRow,
   createWal,
@@ -22,10 +22,10 @@ import {
   openWal,
   planSnapshotFile,
   readWal,
-} from '#src/storage/index.js'
-import { SimFileSystem, untilCrash } from '../support/sim-file-system.js'
-import { SimDirectories } from '../support/sim-directories.js'
-import { changedOf, foreignInMember, plant } from '#support/storage/foreign-files.js'
+} from '#src/storage/index.ts'
+import { SimFileSystem, untilCrash } from '../support/sim-file-system.ts'
+import { SimDirectories } from '../support/sim-directories.ts'
+import { changedOf, foreignInMember, plant } from '#support/storage/foreign-files.ts'
 
 t.setTimeout(0)
 

@@ -4,15 +4,15 @@
 //
 // Runs: computing
 import assert from 'node:assert/strict'
-import { seedsToRun } from '#support/base.js'
-import { DiskSpace } from '#src/server/disk/disk-space.js'
-import { errors, etcdserverpb, messageOf, mvccpb } from '#src/proto/index.js'
-import { KV, MAINTENANCE, type Rpc } from '../sim/server/client.js'
-import { type Machine, textOf } from '../sim/server/machine.js'
-import { patch } from '../sim/server/patch.js'
-import { BASE_FLAGS } from '../sim/server/scenario.js'
-import { type Stage, play } from '../sim/server/stage.js'
-import type { SimFileSystem } from '../support/sim-file-system.js'
+import { seedsToRun } from '#support/base.ts'
+import { DiskSpace } from '#src/server/disk/disk-space.ts'
+import { errors, etcdserverpb, messageOf, mvccpb } from '#src/proto/index.ts'
+import { KV, MAINTENANCE, type Rpc } from '../sim/server/client.ts'
+import { type Machine, textOf } from '../sim/server/machine.ts'
+import { patch } from '../sim/server/patch.ts'
+import { BASE_FLAGS } from '../sim/server/scenario.ts'
+import { type Stage, play } from '../sim/server/stage.ts'
+import type { SimFileSystem } from '../support/sim-file-system.ts'
 
 const { AlarmAction, AlarmRequest, AlarmType, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest } =
   etcdserverpb

@@ -4,19 +4,19 @@
 //
 // Runs: computing
 import t from 'tap'
-import { EMPTY_BYTES, NO_LEASE, index, keyOf, term } from '#src/base/index.js'
-import { seededRandom, seedsToRun } from '#support/base.js'
-import { type Backend, BUCKETS, type BackendDirectories, silentLogger } from '#src/env/index.js'
-import { appliedIndexOf, openNewestStore } from '#src/member/snapshot/stores.js'
-import { appliedRows } from '#support/member/snapshot.js'
-import { IDS, WAL_OPTIONS, databaseOf, metaRows, directoriesIn, writeDirectory } from '#support/server/import.js'
-import { quickClock } from '#support/env.js'
-import { encodeKeyValue } from '#src/proto/index.js'
-import { type LeafRow, encodeMemberRow, encodeRevisionKey, openWal } from '#src/storage/index.js'
-import { runDiskSteps } from '../support/disk-steps.js'
-import { SimDirectories } from '../support/sim-directories.js'
-import { SimFileSystem, untilCrash } from '../support/sim-file-system.js'
-import { changedOf, foreignInMember, plant as plantFiles } from '#support/storage/foreign-files.js'
+import { EMPTY_BYTES, NO_LEASE, index, keyOf, term } from '#src/base/index.ts'
+import { seededRandom, seedsToRun } from '#support/base.ts'
+import { type Backend, BUCKETS, type BackendDirectories, silentLogger } from '#src/env/index.ts'
+import { appliedIndexOf, openNewestStore } from '#src/member/snapshot/stores.ts'
+import { appliedRows } from '#support/member/snapshot.ts'
+import { IDS, WAL_OPTIONS, databaseOf, metaRows, directoriesIn, writeDirectory } from '#support/server/import.ts'
+import { quickClock } from '#support/env.ts'
+import { encodeKeyValue } from '#src/proto/index.ts'
+import { type LeafRow, encodeMemberRow, encodeRevisionKey, openWal } from '#src/storage/index.ts'
+import { runDiskSteps } from '../support/disk-steps.ts'
+import { SimDirectories } from '../support/sim-directories.ts'
+import { SimFileSystem, untilCrash } from '../support/sim-file-system.ts'
+import { changedOf, foreignInMember, plant as plantFiles } from '#support/storage/foreign-files.ts'
 
 t.setTimeout(0)
 

@@ -1,11 +1,11 @@
 // A removed member exits with a code that makes supervisors restart it, and then joins by itself.
 // test/sim/joining.test.ts has the scenarios that need no process.
 import t from 'tap'
-import { matches } from '#support/match.js'
-import type { Cluster, ClusterMember } from '../support/cluster.js'
-import type { MemberListResponse } from '../support/messages.js'
-import { waitFor } from '../support/wait.js'
-import { Workbench } from '../support/workbench.js'
+import { matches } from '#support/match.ts'
+import type { Cluster, ClusterMember } from '../support/cluster.ts'
+import type { MemberListResponse } from '../support/messages.ts'
+import { waitFor } from '../support/wait.ts'
+import { Workbench } from '../support/workbench.ts'
 
 t.setTimeout(0)
 

@@ -2,8 +2,8 @@
 // start after every crash, and quorate too.
 //
 // Runs: computing
-import { seedsToRun } from '#support/base.js'
-import { DATABASE, Disk, INTERVAL_MS, KeepingMember, settled } from './kept-member.js'
+import { seedsToRun } from '#support/base.ts'
+import { DATABASE, Disk, INTERVAL_MS, KeepingMember, settled } from './kept-member.ts'
 
 /** Takes snapshots before the first file, between refreshes and during one, and receives two. */
 async function live(member: KeepingMember): Promise<void> {

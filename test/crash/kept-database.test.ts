@@ -2,13 +2,13 @@
 //
 // Runs: computing
 import t from 'tap'
-import { index, term } from '#src/base/index.js'
-import type { FileSystem } from '#src/env/index.js'
-import { writeDatabaseForEtcd } from '#src/member/index.js'
-import { REFRESH_LOG_BYTES } from '#src/server/import/refresh-schedule.js'
-import { planPlainFile } from '#src/storage/index.js'
-import { matches, rejects } from '#support/match.js'
-import { DATABASE, Disk, INTERVAL_MS, KEPT_FREE_BYTES, KeepingMember, PLACES, settled } from './kept-member.js'
+import { index, term } from '#src/base/index.ts'
+import type { FileSystem } from '#src/env/index.ts'
+import { writeDatabaseForEtcd } from '#src/member/index.ts'
+import { REFRESH_LOG_BYTES } from '#src/server/import/refresh-schedule.ts'
+import { planPlainFile } from '#src/storage/index.ts'
+import { matches, rejects } from '#support/match.ts'
+import { DATABASE, Disk, INTERVAL_MS, KEPT_FREE_BYTES, KeepingMember, PLACES, settled } from './kept-member.ts'
 
 /** Returns a member whose file has three entries. */
 const started = async (disk: Disk, interval?: { ms: undefined }): Promise<KeepingMember> => {

@@ -1,16 +1,16 @@
 // A member without consensus on the simulated disk, which keeps etcd's database. Its state is a single role, named
 // after the last entry applied.
-import { EMPTY_BYTES, type Index, index, term } from '#src/base/index.js'
-import { seededRandom } from '#support/base.js'
-import { type BackendRow, type LogSnapshot, type RecoveredLog, silentLogger } from '#src/env/index.js'
-import { HandClock, quickClock } from '#support/env.js'
+import { EMPTY_BYTES, type Index, index, term } from '#src/base/index.ts'
+import { seededRandom } from '#support/base.ts'
+import { type BackendRow, type LogSnapshot, type RecoveredLog, silentLogger } from '#src/env/index.ts'
+import { HandClock, quickClock } from '#support/env.ts'
 import {
   type CapturedState,
   type OpenStore,
   SwitchedBackend,
   appliedIndexOf,
   completeStore,
-} from '#src/member/index.js'
+} from '#src/member/index.ts'
 import {
   RECEIVED_INDEX,
   catchUpStore,
@@ -18,12 +18,12 @@ import {
   logStartMax,
   openNewestStore,
   otherDirectory,
-} from '#src/member/snapshot/stores.js'
-import { appliedRows } from '#support/member/snapshot.js'
-import { LogLines } from '#support/member.js'
-import { type KeepDecision, KeptDatabase } from '#src/server/import/index.js'
-import { IDS, WAL_OPTIONS, directoriesIn } from '#support/server/import.js'
-import { walpb } from '#src/proto/index.js'
+} from '#src/member/snapshot/stores.ts'
+import { appliedRows } from '#support/member/snapshot.ts'
+import { LogLines } from '#support/member.ts'
+import { type KeepDecision, KeptDatabase } from '#src/server/import/index.ts'
+import { IDS, WAL_OPTIONS, directoriesIn } from '#support/server/import.ts'
+import { walpb } from '#src/proto/index.ts'
 import {
   EtcdDatabase,
   createWal,
@@ -34,14 +34,14 @@ import {
   memorySource,
   openWal,
   receivedDatabaseName,
-} from '#src/storage/index.js'
-import { RecordType } from '#src/storage/wal/frame.js'
-import { decodeEntry, decodeHardState } from '#src/storage/format/messages.js'
-import { newestConsecutiveSegments, segmentsOf } from '#src/storage/format/segment-name.js'
-import { readSegment } from '#src/storage/wal/segment-reader.js'
-import { SimFileSystem, type SimFileSystemOptions } from '../support/sim-file-system.js'
-import { runDiskSteps } from '../support/disk-steps.js'
-import { SimDirectories } from '../support/sim-directories.js'
+} from '#src/storage/index.ts'
+import { RecordType } from '#src/storage/wal/frame.ts'
+import { decodeEntry, decodeHardState } from '#src/storage/format/messages.ts'
+import { newestConsecutiveSegments, segmentsOf } from '#src/storage/format/segment-name.ts'
+import { readSegment } from '#src/storage/wal/segment-reader.ts'
+import { SimFileSystem, type SimFileSystemOptions } from '../support/sim-file-system.ts'
+import { runDiskSteps } from '../support/disk-steps.ts'
+import { SimDirectories } from '../support/sim-directories.ts'
 
 export const PLACES = directoriesIn('/data/member')
 export const DATABASE = `${PLACES.snapDir}/db`

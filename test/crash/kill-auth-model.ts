@@ -1,5 +1,5 @@
 // A model of users and roles: draws random changes that must succeed, and predicts what the server shows.
-import type { SeededRandom } from '#support/base.js'
+import type { SeededRandom } from '#support/base.ts'
 
 export const PASSWORDS = ['first', 'second', 'third']
 /** No client writes the first four; the last one belongs to the writers and is granted to no user here. */

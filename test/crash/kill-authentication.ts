@@ -1,8 +1,8 @@
 // The kill test with authentication on: the clients' users, changes of users and roles under load, and their check
 // after a kill.
-import type { SeededRandom } from '#support/base.js'
-import { GrpcClient } from '../support/grpc-client.js'
-import { delay } from '../support/wait.js'
+import type { SeededRandom } from '#support/base.ts'
+import { GrpcClient } from '../support/grpc-client.ts'
+import { delay } from '../support/wait.ts'
 import {
   type AuthChange,
   AuthModel,
@@ -11,9 +11,9 @@ import {
   KEYS,
   PASSWORDS,
   type Permission,
-} from './kill-auth-model.js'
-import { type Fate, untilGone } from './kill-load.js'
-import { type Caller, Session, UserClient } from './kill-session.js'
+} from './kill-auth-model.ts'
+import { type Fate, untilGone } from './kill-load.ts'
+import { type Caller, Session, UserClient } from './kill-session.ts'
 
 export type ClientName = 'root' | 'writer'
 

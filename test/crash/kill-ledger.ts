@@ -1,7 +1,7 @@
 // Records every write of the kill test and its outcome, and compares them with the history that the server shows.
-import { AcknowledgedWrites } from '../support/ledger.js'
-import type { Event } from '../support/messages.js'
-import { describeEvent, Model, type Change } from './kill-model.js'
+import { AcknowledgedWrites } from '../support/ledger.ts'
+import type { Event } from '../support/messages.ts'
+import { describeEvent, Model, type Change } from './kill-model.ts'
 
 export type WriteKind = 'put' | 'txn' | 'delete' | 'move' | 'revoke'
 

@@ -1,7 +1,7 @@
 // The writers of the kill test: each sends one write after the other, with unique values, and records every response.
 import { status } from '@grpc/grpc-js'
-import type { SeededRandom } from '#support/base.js'
-import { CallFailure } from '../support/grpc-client.js'
+import type { SeededRandom } from '#support/base.ts'
+import { CallFailure } from '../support/grpc-client.ts'
 import type {
   DeleteRangeResponse,
   LeaseGrantResponse,
@@ -9,10 +9,10 @@ import type {
   CompactionResponse,
   TxnResponse,
   Header,
-} from '../support/messages.js'
-import type { Lease, HistoryLedger, Write, WriteKind } from './kill-ledger.js'
-import { valueBytes, type Change } from './kill-model.js'
-import type { Caller } from './kill-session.js'
+} from '../support/messages.ts'
+import type { Lease, HistoryLedger, Write, WriteKind } from './kill-ledger.ts'
+import { valueBytes, type Change } from './kill-model.ts'
+import type { Caller } from './kill-session.ts'
 
 const OWN_KEYS = 20
 const SHARED_KEYS = 10

@@ -1,5 +1,5 @@
 // A model of the key-value store: applies the changes of one revision after the other and predicts their events.
-import type { Event, KeyValue } from '../support/messages.js'
+import type { Event, KeyValue } from '../support/messages.ts'
 
 /** A change of one key. Values have unique ids, so that each event identifies its write. */
 export interface Change {

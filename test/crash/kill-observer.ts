@@ -1,8 +1,8 @@
 // Reads the server's state: its history through watches, its keys through ranges.
-import type { Stream } from '../support/grpc-client.js'
-import type { Event, RangeResponse, WatchResponse } from '../support/messages.js'
-import { describeKv } from './kill-model.js'
-import type { Caller } from './kill-session.js'
+import type { Stream } from '../support/grpc-client.ts'
+import type { Event, RangeResponse, WatchResponse } from '../support/messages.ts'
+import { describeKv } from './kill-model.ts'
+import type { Caller } from './kill-session.ts'
 
 const EVERYTHING = { key: Buffer.of(0), range_end: Buffer.of(0) }
 const PAGE_KEYS = 500

@@ -2,17 +2,17 @@
 // all acknowledged writes.
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import type { SeededRandom } from '#support/base.js'
-import { GrpcClient } from '../support/grpc-client.js'
-import type { HashKVResponse, LeaseLeasesResponse, LeaseTimeToLiveResponse } from '../support/messages.js'
-import type { Server } from '../support/server.js'
-import { delay, waitFor, within } from '../support/wait.js'
-import type { FailingDisk } from './failing-disk.js'
-import type { Authentication, ClientName } from './kill-authentication.js'
-import { HistoryLedger } from './kill-ledger.js'
-import { Compactions, Writer } from './kill-load.js'
-import { currentRevision, Observer, readAll } from './kill-observer.js'
-import type { Caller } from './kill-session.js'
+import type { SeededRandom } from '#support/base.ts'
+import { GrpcClient } from '../support/grpc-client.ts'
+import type { HashKVResponse, LeaseLeasesResponse, LeaseTimeToLiveResponse } from '../support/messages.ts'
+import type { Server } from '../support/server.ts'
+import { delay, waitFor, within } from '../support/wait.ts'
+import type { FailingDisk } from './failing-disk.ts'
+import type { Authentication, ClientName } from './kill-authentication.ts'
+import { HistoryLedger } from './kill-ledger.ts'
+import { Compactions, Writer } from './kill-load.ts'
+import { currentRevision, Observer, readAll } from './kill-observer.ts'
+import type { Caller } from './kill-session.ts'
 
 const WRITERS = 8
 /** Number of concurrent writes per writer, on separate keys. */

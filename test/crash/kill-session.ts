@@ -1,5 +1,5 @@
 // Clients that log in like etcd's: a refused token is replaced by a new one, and the request is sent again.
-import type { CallOptions, GrpcClient, Outcome, Stream } from '../support/grpc-client.js'
+import type { CallOptions, GrpcClient, Outcome, Stream } from '../support/grpc-client.ts'
 
 /** A connection, with or without a user. */
 export type Caller = Pick<GrpcClient, 'call' | 'attempt' | 'stream' | 'close'>

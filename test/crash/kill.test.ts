@@ -4,11 +4,11 @@
 //
 // Runs: long
 import t, { type Test } from 'tap'
-import { seededRandom } from '#support/base.js'
-import { keysFlag } from '../integration/encryption/secrets.js'
-import { Workbench } from '../support/workbench.js'
-import { Authentication } from './kill-authentication.js'
-import { KillRun } from './kill-run.js'
+import { seededRandom } from '#support/base.ts'
+import { keysFlag } from '../integration/encryption/secrets.ts'
+import { Workbench } from '../support/workbench.ts'
+import { Authentication } from './kill-authentication.ts'
+import { KillRun } from './kill-run.ts'
 
 const ROUNDS = Number(process.env.ROUNDS ?? 14)
 /** Rounds with authentication on. */

@@ -1,9 +1,9 @@
 // SIGKILL in the middle of a deletion that takes many turns. Readers see all keys or none, and the restart replays the
 // entry.
 import t from 'tap'
-import { GrpcClient } from '../support/grpc-client.js'
-import type { RangeResponse } from '../support/messages.js'
-import { Workbench } from '../support/workbench.js'
+import { GrpcClient } from '../support/grpc-client.ts'
+import type { RangeResponse } from '../support/messages.ts'
+import { Workbench } from '../support/workbench.ts'
 
 const KEYS = 40_000
 const PER_TXN = 2000

@@ -3,18 +3,18 @@
 //
 // Runs: computing
 import t from 'tap'
-import { index, term } from '#src/base/index.js'
-import { seededRandom, seedsToRun } from '#support/base.js'
-import { silentLogger } from '#src/env/index.js'
-import { appliedIndexOf, openNewestStore } from '#src/member/snapshot/stores.js'
-import { IDS, WAL_OPTIONS, databaseOf, metaRows, directoriesIn, writeDirectory } from '#support/server/import.js'
-import { quickClock } from '#support/env.js'
-import { rejects } from '#support/match.js'
-import { createWal, encodeMemberRow, hasWal, readWal } from '#src/storage/index.js'
-import { runDiskSteps } from '../support/disk-steps.js'
-import { SimDirectories } from '../support/sim-directories.js'
-import { SimFileSystem, untilCrash } from '../support/sim-file-system.js'
-import { changedOf, foreignInMember, plant } from '#support/storage/foreign-files.js'
+import { index, term } from '#src/base/index.ts'
+import { seededRandom, seedsToRun } from '#support/base.ts'
+import { silentLogger } from '#src/env/index.ts'
+import { appliedIndexOf, openNewestStore } from '#src/member/snapshot/stores.ts'
+import { IDS, WAL_OPTIONS, databaseOf, metaRows, directoriesIn, writeDirectory } from '#support/server/import.ts'
+import { quickClock } from '#support/env.ts'
+import { rejects } from '#support/match.ts'
+import { createWal, encodeMemberRow, hasWal, readWal } from '#src/storage/index.ts'
+import { runDiskSteps } from '../support/disk-steps.ts'
+import { SimDirectories } from '../support/sim-directories.ts'
+import { SimFileSystem, untilCrash } from '../support/sim-file-system.ts'
+import { changedOf, foreignInMember, plant } from '#support/storage/foreign-files.ts'
 
 t.setTimeout(0)
 

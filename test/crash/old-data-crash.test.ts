@@ -3,14 +3,14 @@
 // Runs: computing
 import { dirname } from 'node:path/posix'
 import t from 'tap'
-import { seededRandom, seedsToRun } from '#support/base.js'
-import { directoriesIn } from '#support/server/import.js'
-import { foreignInMember, plant } from '#support/storage/foreign-files.js'
-import { silentLogger } from '#src/env/index.js'
-import { setOldDataAside } from '#src/server/bootstrap/replace/old-data.js'
-import { segmentName } from '#src/storage/format/segment-name.js'
-import { snapFileName } from '#src/storage/snap/snap-directory.js'
-import { SimFileSystem, untilCrash } from '../support/sim-file-system.js'
+import { seededRandom, seedsToRun } from '#support/base.ts'
+import { directoriesIn } from '#support/server/import.ts'
+import { foreignInMember, plant } from '#support/storage/foreign-files.ts'
+import { silentLogger } from '#src/env/index.ts'
+import { setOldDataAside } from '#src/server/bootstrap/replace/old-data.ts'
+import { segmentName } from '#src/storage/format/segment-name.ts'
+import { snapFileName } from '#src/storage/snap/snap-directory.ts'
+import { SimFileSystem, untilCrash } from '../support/sim-file-system.ts'
 
 const MEMBER = '/data/member'
 const [STORE, SNAP, WAL] = [`${MEMBER}/store`, `${MEMBER}/snap`, `${MEMBER}/wal`]

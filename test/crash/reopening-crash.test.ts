@@ -2,18 +2,18 @@
 import { readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { LevelBackend } from '#src/storage/leveldb/index.js'
-import { Workbench } from '../support/workbench.js'
+import { seededRandom } from '#support/base.ts'
+import { LevelBackend } from '#src/storage/leveldb/index.ts'
+import { Workbench } from '../support/workbench.ts'
 
 const ROUNDS = 12
 
 /** Prints each row that is written or synced. It kills itself shortly after LevelDB has begun to close or to open. */
 const WRITER = `
   import { writeSync } from 'node:fs'
-  import { nodeFileSystem } from '${import.meta.resolve('#src/host/index.js')}'
-  import { LevelBackend } from '${import.meta.resolve('#src/storage/leveldb/level-backend.js')}'
-  import { ReopeningBackend } from '${import.meta.resolve('#src/storage/leveldb/reopening-backend.js')}'
+  import { nodeFileSystem } from '${import.meta.resolve('#src/host/index.ts')}'
+  import { LevelBackend } from '${import.meta.resolve('#src/storage/leveldb/level-backend.ts')}'
+  import { ReopeningBackend } from '${import.meta.resolve('#src/storage/leveldb/reopening-backend.ts')}'
   const [path, round, step, delayMs] = process.argv.slice(1)
   const backend = await ReopeningBackend.open(path, { fs: nodeFileSystem() }, 1)
   let [count, calls] = [0, 0]

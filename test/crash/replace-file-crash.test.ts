@@ -2,10 +2,10 @@
 //
 // Runs: computing
 import t from 'tap'
-import { seededRandom, seedsToRun } from '#support/base.js'
-import { rejects } from '#support/match.js'
-import { type FileHandle, type Random, moveFile, replaceFile } from '#src/env/index.js'
-import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
+import { seededRandom, seedsToRun } from '#support/base.ts'
+import { rejects } from '#support/match.ts'
+import { type FileHandle, type Random, moveFile, replaceFile } from '#src/env/index.ts'
+import { SimCrashed, SimFileSystem } from '../support/sim-file-system.ts'
 
 const DIR = '/data'
 const PATH = `${DIR}/file`

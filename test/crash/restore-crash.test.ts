@@ -5,9 +5,9 @@
 // Runs: computing
 import { createHash } from 'node:crypto'
 import t from 'tap'
-import { seededRandom, seedsToRun } from '#support/base.js'
-import { silentLogger } from '#src/env/index.js'
-import { restoreSnapshot } from '#src/backup/snapshot/index.js'
+import { seededRandom, seedsToRun } from '#support/base.ts'
+import { silentLogger } from '#src/env/index.ts'
+import { restoreSnapshot } from '#src/backup/snapshot/index.ts'
 import {
   EtcdDatabase,
   computeDatabaseOrigin,
@@ -16,14 +16,14 @@ import {
   planSnapshotFile,
   readWal,
   withSource,
-} from '#src/storage/index.js'
-import { SimFileSystem } from '../support/sim-file-system.js'
-import { databaseBuckets } from '#src/member/index.js'
-import { MemoryBackend, commit, key, openStore, value } from '#support/core/mvcc.js'
-import { quickClock } from '#support/env.js'
-import { NO_LEASE } from '#src/base/index.js'
-import { rejects } from '#support/match.js'
-import { changedOf, plant } from '#support/storage/foreign-files.js'
+} from '#src/storage/index.ts'
+import { SimFileSystem } from '../support/sim-file-system.ts'
+import { databaseBuckets } from '#src/member/index.ts'
+import { MemoryBackend, commit, key, openStore, value } from '#support/core/mvcc.ts'
+import { quickClock } from '#support/env.ts'
+import { NO_LEASE } from '#src/base/index.ts'
+import { rejects } from '#support/match.ts'
+import { changedOf, plant } from '#support/storage/foreign-files.ts'
 
 t.setTimeout(0)
 

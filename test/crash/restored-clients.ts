@@ -1,9 +1,9 @@
 // Clients with a user and a password that outlive their cluster: they log in as clientv3 does, once for the calls and
 // again for each new stream, send the token that they have with everything, logins too, and replace it only when the
 // server refuses it.
-import { CallFailure, GrpcClient, type Stream } from '../support/grpc-client.js'
-import type { WatchResponse } from '../support/messages.js'
-import { delay } from '../support/wait.js'
+import { CallFailure, GrpcClient, type Stream } from '../support/grpc-client.ts'
+import type { WatchResponse } from '../support/messages.ts'
+import { delay } from '../support/wait.ts'
 
 const PAUSE_MS = 20
 /** Clients have none of their own; it only ends a run that has failed. */

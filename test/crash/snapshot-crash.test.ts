@@ -3,24 +3,24 @@
 //
 // Runs: computing
 import t from 'tap'
-import { type ClusterId, type Index, type MemberId, index, term } from '#src/base/index.js'
-import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
-import { type Backend, type BackendDirectories, type BackendRow, BUCKETS, silentLogger } from '#src/env/index.js'
+import { type ClusterId, type Index, type MemberId, index, term } from '#src/base/index.ts'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.ts'
+import { type Backend, type BackendDirectories, type BackendRow, BUCKETS, silentLogger } from '#src/env/index.ts'
 import {
   appliedIndexOf,
   catchUpStore,
   discardStore,
   openNewestStore,
   otherDirectory,
-} from '#src/member/snapshot/stores.js'
-import { PeerSnapshotReceiver } from '#src/member/snapshot/receiver.js'
-import { appliedRows, chunksOf, snapshotMessageAt } from '#support/member/snapshot.js'
-import { MemoryBackend } from '#support/core/mvcc.js'
-import { quickClock } from '#support/env.js'
-import { createWal, openWal } from '#src/storage/index.js'
-import { SnapshotInstallation } from '#src/member/snapshot/installation.js'
-import { SimDirectories } from '../support/sim-directories.js'
-import { SimFileSystem, isSimCrash } from '../support/sim-file-system.js'
+} from '#src/member/snapshot/stores.ts'
+import { PeerSnapshotReceiver } from '#src/member/snapshot/receiver.ts'
+import { appliedRows, chunksOf, snapshotMessageAt } from '#support/member/snapshot.ts'
+import { MemoryBackend } from '#support/core/mvcc.ts'
+import { quickClock } from '#support/env.ts'
+import { createWal, openWal } from '#src/storage/index.ts'
+import { SnapshotInstallation } from '#src/member/snapshot/installation.ts'
+import { SimDirectories } from '../support/sim-directories.ts'
+import { SimFileSystem, isSimCrash } from '../support/sim-file-system.ts'
 
 t.setTimeout(0)
 

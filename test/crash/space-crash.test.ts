@@ -3,8 +3,8 @@
 //
 // Runs: computing
 import t from 'tap'
-import { seedsToRun } from '#support/base.js'
-import { type MachineOptions, SpaceMachine } from './space-machine.js'
+import { seedsToRun } from '#support/base.ts'
+import { type MachineOptions, SpaceMachine } from './space-machine.ts'
 
 const FILE_BYTES = 48 * 1024
 /** Free space for steps of about one chunk. */

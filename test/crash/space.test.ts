@@ -3,15 +3,15 @@
 //
 // Runs: computing
 import t from 'tap'
-import { EMPTY_BYTES, NO_LEASE, index, term } from '#src/base/index.js'
-import { seededRandom, seedsToRun } from '#support/base.js'
-import { sealedFileSystem } from '#src/storage/encryption/index.js'
-import { testKey } from '#support/storage/encryption.js'
-import { IDS, WAL_OPTIONS } from '#support/server/import.js'
-import { deleteRange, key } from '#support/core/mvcc.js'
-import { matches, rejects } from '#support/match.js'
-import { createWal, writeTextAtomically } from '#src/storage/index.js'
-import { MEMBER, STORE, SpaceMachine } from './space-machine.js'
+import { EMPTY_BYTES, NO_LEASE, index, term } from '#src/base/index.ts'
+import { seededRandom, seedsToRun } from '#support/base.ts'
+import { sealedFileSystem } from '#src/storage/encryption/index.ts'
+import { testKey } from '#support/storage/encryption.ts'
+import { IDS, WAL_OPTIONS } from '#support/server/import.ts'
+import { deleteRange, key } from '#support/core/mvcc.ts'
+import { matches, rejects } from '#support/match.ts'
+import { createWal, writeTextAtomically } from '#src/storage/index.ts'
+import { MEMBER, STORE, SpaceMachine } from './space-machine.ts'
 
 const FILE_BYTES = 256 * 1024
 /** Half a value file. */

@@ -3,11 +3,11 @@ import { cpSync, existsSync, mkdirSync, promises, readdirSync, readFileSync, sym
 import { syncBuiltinESMExports } from 'node:module'
 import { basename, dirname, join } from 'node:path'
 import t from 'tap'
-import { temporaryDirectory } from '#support/host.js'
-import { lacks } from '#support/host/platform.js'
-import { rejects } from '#support/match.js'
-import { makeSplitStore, SPLIT_STORE_USERS, usersOf } from '#support/storage/split-store.js'
-import { LevelBackend } from '#src/storage/leveldb/index.js'
+import { temporaryDirectory } from '#support/host.ts'
+import { lacks } from '#support/host/platform.ts'
+import { rejects } from '#support/match.ts'
+import { makeSplitStore, SPLIT_STORE_USERS, usersOf } from '#support/storage/split-store.ts'
+import { LevelBackend } from '#src/storage/leveldb/index.ts'
 
 const CHANGES = ['mkdir', 'symlink', 'writeFile', 'rename', 'rm', 'open'] as const
 

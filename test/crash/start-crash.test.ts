@@ -3,27 +3,27 @@
 //
 // Runs: long, computing
 import t from 'tap'
-import { EMPTY_BYTES, NO_LEASE, NO_MEMBER, index, keyOf, term } from '#src/base/index.js'
-import { seededRandom, seedsToRun } from '#support/base.js'
-import { type ServerConfig, loadConfig } from '#src/server/config/index.js'
-import { keyFileText, testKey } from '#support/storage/encryption.js'
-import { type BackendRow, BUCKETS, KeyRefused, silentLogger } from '#src/env/index.js'
-import type { MemoryBackend } from '#support/core/mvcc.js'
-import { HandClock } from '#support/env.js'
-import { rejects } from '#support/match.js'
-import { processMemory } from '#src/host/index.js'
-import { MetricsRegistry } from '#src/telemetry/metrics/index.js'
-import { IDS, WAL_OPTIONS, databaseOf, metaRows, directoriesIn, writeDirectory } from '#support/server/import.js'
-import { hintOf } from '#src/core/mvcc/index.js'
-import { encodeKeyValue } from '#src/proto/index.js'
-import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.js'
-import { SelfReplacement } from '#src/server/bootstrap/replace/self-replacement.js'
-import { writeReplacementRecord } from '#src/server/bootstrap/replacement-record.js'
-import { bootstrap } from '#src/server/bootstrap/run.js'
-import { recordOf } from '#support/server/bootstrap.js'
-import { MemoryBudget } from '#src/server/memory/memory-budget.js'
-import { Resources } from '#src/server/resources.js'
-import { BudgetedIndexBuilder } from '#src/server/memory/budgeted-index-builder.js'
+import { EMPTY_BYTES, NO_LEASE, NO_MEMBER, index, keyOf, term } from '#src/base/index.ts'
+import { seededRandom, seedsToRun } from '#support/base.ts'
+import { type ServerConfig, loadConfig } from '#src/server/config/index.ts'
+import { keyFileText, testKey } from '#support/storage/encryption.ts'
+import { type BackendRow, BUCKETS, KeyRefused, silentLogger } from '#src/env/index.ts'
+import type { MemoryBackend } from '#support/core/mvcc.ts'
+import { HandClock } from '#support/env.ts'
+import { rejects } from '#support/match.ts'
+import { processMemory } from '#src/host/index.ts'
+import { MetricsRegistry } from '#src/telemetry/metrics/index.ts'
+import { IDS, WAL_OPTIONS, databaseOf, metaRows, directoriesIn, writeDirectory } from '#support/server/import.ts'
+import { hintOf } from '#src/core/mvcc/index.ts'
+import { encodeKeyValue } from '#src/proto/index.ts'
+import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.ts'
+import { SelfReplacement } from '#src/server/bootstrap/replace/self-replacement.ts'
+import { writeReplacementRecord } from '#src/server/bootstrap/replacement-record.ts'
+import { bootstrap } from '#src/server/bootstrap/run.ts'
+import { recordOf } from '#support/server/bootstrap.ts'
+import { MemoryBudget } from '#src/server/memory/memory-budget.ts'
+import { Resources } from '#src/server/resources.ts'
+import { BudgetedIndexBuilder } from '#src/server/memory/budgeted-index-builder.ts'
 import {
   type LeafRow,
   encodeMemberRow,
@@ -31,10 +31,10 @@ import {
   isEncrypted,
   openDiskStore,
   writeTextAtomically,
-} from '#src/storage/index.js'
-import { simCatalogues } from '../support/sim-catalogues.js'
-import { SimFileSystem, type SimFileSystemOptions } from '../support/sim-file-system.js'
-import { changedOf, foreignInMember, plant } from '#support/storage/foreign-files.js'
+} from '#src/storage/index.ts'
+import { simCatalogues } from '../support/sim-catalogues.ts'
+import { SimFileSystem, type SimFileSystemOptions } from '../support/sim-file-system.ts'
+import { changedOf, foreignInMember, plant } from '#support/storage/foreign-files.ts'
 
 t.setTimeout(0)
 

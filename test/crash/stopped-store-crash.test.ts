@@ -2,18 +2,18 @@
 //
 // Runs: computing
 import t from 'tap'
-import { defragmentStoppedMember, hashStoppedMember } from '#src/backup/snapshot/index.js'
-import { offlineLoadOptions } from '#src/backup/snapshot/verify.js'
-import { NO_LEASE, index, keyOf, term } from '#src/base/index.js'
-import { collectBatch } from '#src/core/apply/index.js'
-import { hintOf } from '#src/core/mvcc/index.js'
-import { silentLogger } from '#src/env/index.js'
-import { appliedIndexOf, loadState } from '#src/member/index.js'
-import { openDiskStore } from '#src/storage/index.js'
-import { seededRandom } from '#support/base.js'
-import { quickClock } from '#support/env.js'
-import { simCatalogues } from '../support/sim-catalogues.js'
-import { SimFileSystem, untilCrash } from '../support/sim-file-system.js'
+import { defragmentStoppedMember, hashStoppedMember } from '#src/backup/snapshot/index.ts'
+import { offlineLoadOptions } from '#src/backup/snapshot/verify.ts'
+import { NO_LEASE, index, keyOf, term } from '#src/base/index.ts'
+import { collectBatch } from '#src/core/apply/index.ts'
+import { hintOf } from '#src/core/mvcc/index.ts'
+import { silentLogger } from '#src/env/index.ts'
+import { appliedIndexOf, loadState } from '#src/member/index.ts'
+import { openDiskStore } from '#src/storage/index.ts'
+import { seededRandom } from '#support/base.ts'
+import { quickClock } from '#support/env.ts'
+import { simCatalogues } from '../support/sim-catalogues.ts'
+import { SimFileSystem, untilCrash } from '../support/sim-file-system.ts'
 
 const APPLIED = { index: index(77), term: term(2) }
 

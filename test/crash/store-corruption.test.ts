@@ -3,11 +3,11 @@
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { runSeed, seededRandom, type SeededRandom } from '#support/base.js'
-import { GrpcClient } from '../support/grpc-client.js'
-import type { HashKVResponse, LeaseLeasesResponse, PutResponse, RangeResponse } from '../support/messages.js'
-import { waitFor } from '../support/wait.js'
-import { Workbench } from '../support/workbench.js'
+import { runSeed, seededRandom, type SeededRandom } from '#support/base.ts'
+import { GrpcClient } from '../support/grpc-client.ts'
+import type { HashKVResponse, LeaseLeasesResponse, PutResponse, RangeResponse } from '../support/messages.ts'
+import { waitFor } from '../support/wait.ts'
+import { Workbench } from '../support/workbench.ts'
 
 const SEED = runSeed()
 

@@ -1,7 +1,7 @@
 // Makes the thresholds of WAL and store small, so that a short history takes the paths for large data.
 import type { Test } from 'tap'
-import { THRESHOLDS } from '#src/storage/thresholds.js'
-import { seededRandom } from '#support/base.js'
+import { THRESHOLDS } from '#src/storage/thresholds.ts'
+import { seededRandom } from '#support/base.ts'
 
 const USUAL = { ...THRESHOLDS }
 /** The smallest and the largest small value of each threshold. Crash tests draw records of up to 2000 bytes. */

@@ -8,14 +8,14 @@
 //
 // Runs: computing
 import t from 'tap'
-import { EMPTY_BYTES, type Index, index, term } from '#src/base/index.js'
-import { hasFixedSeeds, seededRandom, type SeededRandom, seedsToRun } from '#support/base.js'
-import { type Backend, type LogSnapshot, silentLogger } from '#src/env/index.js'
-import { quickClock } from '#support/env.js'
-import { writeDatabaseForEtcd } from '#src/member/index.js'
-import { appliedIndexOf, catchUpStore, logStartMax, openNewestStore } from '#src/member/snapshot/stores.js'
-import { appliedRows } from '#support/member/snapshot.js'
-import { IDS, WAL_OPTIONS, databaseOf, metaRows, directoriesIn, writeDirectory } from '#support/server/import.js'
+import { EMPTY_BYTES, type Index, index, term } from '#src/base/index.ts'
+import { hasFixedSeeds, seededRandom, type SeededRandom, seedsToRun } from '#support/base.ts'
+import { type Backend, type LogSnapshot, silentLogger } from '#src/env/index.ts'
+import { quickClock } from '#support/env.ts'
+import { writeDatabaseForEtcd } from '#src/member/index.ts'
+import { appliedIndexOf, catchUpStore, logStartMax, openNewestStore } from '#src/member/snapshot/stores.ts'
+import { appliedRows } from '#support/member/snapshot.ts'
+import { IDS, WAL_OPTIONS, databaseOf, metaRows, directoriesIn, writeDirectory } from '#support/server/import.ts'
 import {
   EtcdDatabase,
   type Wal,
@@ -25,10 +25,10 @@ import {
   openWal,
   planPlainFile,
   readWal,
-} from '#src/storage/index.js'
-import { runDiskSteps } from '../support/disk-steps.js'
-import { SimDirectories } from '../support/sim-directories.js'
-import { SimFileSystem, untilCrash } from '../support/sim-file-system.js'
+} from '#src/storage/index.ts'
+import { runDiskSteps } from '../support/disk-steps.ts'
+import { SimDirectories } from '../support/sim-directories.ts'
+import { SimFileSystem, untilCrash } from '../support/sim-file-system.ts'
 
 t.setTimeout(0)
 

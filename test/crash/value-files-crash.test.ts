@@ -3,18 +3,18 @@
 //
 // Runs: computing
 import t from 'tap'
-import { EMPTY_BYTES } from '#src/base/index.js'
-import { hasFixedSeeds, seededRandom, type SeededRandom, seedsToRun } from '#support/base.js'
-import { type Backend, type BackendRow, type RowSource, silentLogger, StoreFileCorrupt } from '#src/env/index.js'
-import { HandClock } from '#support/env.js'
-import { MemoryBackend } from '#support/core/mvcc.js'
-import { matches, rejects, throws } from '#support/match.js'
-import { DiskStore, type DiskStoreOptions } from '#src/storage/values/disk-store.js'
-import { THRESHOLDS } from '#src/storage/thresholds.js'
-import { ValueFile } from '#src/storage/values/value-file.js'
-import { VERSION_KEY } from '#src/storage/values/value-log.js'
-import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
-import { thresholdsDrawnIn } from './thresholds.js'
+import { EMPTY_BYTES } from '#src/base/index.ts'
+import { hasFixedSeeds, seededRandom, type SeededRandom, seedsToRun } from '#support/base.ts'
+import { type Backend, type BackendRow, type RowSource, silentLogger, StoreFileCorrupt } from '#src/env/index.ts'
+import { HandClock } from '#support/env.ts'
+import { MemoryBackend } from '#support/core/mvcc.ts'
+import { matches, rejects, throws } from '#support/match.ts'
+import { DiskStore, type DiskStoreOptions } from '#src/storage/values/disk-store.ts'
+import { THRESHOLDS } from '#src/storage/thresholds.ts'
+import { ValueFile } from '#src/storage/values/value-file.ts'
+import { VERSION_KEY } from '#src/storage/values/value-log.ts'
+import { SimCrashed, SimFileSystem } from '../support/sim-file-system.ts'
+import { thresholdsDrawnIn } from './thresholds.ts'
 
 const SEEDS = 24
 const BYTES_PER_IO_CALL = THRESHOLDS.ioCallBytes

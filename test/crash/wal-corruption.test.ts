@@ -2,13 +2,13 @@
 //
 // Runs: computing
 import t from 'tap'
-import { index, term, type ClusterId, type MemberId } from '#src/base/index.js'
-import { runSeed, seededRandom } from '#support/base.js'
-import { matches } from '#support/match.js'
-import { silentLogger, type LogEntry } from '#src/env/index.js'
-import { createWal, openWal, readWal, WalCorrupt, type WalOptions } from '#src/storage/index.js'
-import { paddingOf, readLengthWord, RecordType, RecordView } from '#src/storage/wal/frame.js'
-import { SimFileSystem } from '../support/sim-file-system.js'
+import { index, term, type ClusterId, type MemberId } from '#src/base/index.ts'
+import { runSeed, seededRandom } from '#support/base.ts'
+import { matches } from '#support/match.ts'
+import { silentLogger, type LogEntry } from '#src/env/index.ts'
+import { createWal, openWal, readWal, WalCorrupt, type WalOptions } from '#src/storage/index.ts'
+import { paddingOf, readLengthWord, RecordType, RecordView } from '#src/storage/wal/frame.ts'
+import { SimFileSystem } from '../support/sim-file-system.ts'
 
 t.setTimeout(0)
 

@@ -3,8 +3,8 @@
 //
 // Runs: computing
 import t from 'tap'
-import { index, term, type ClusterId, type MemberId, type Term } from '#src/base/index.js'
-import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
+import { index, term, type ClusterId, type MemberId, type Term } from '#src/base/index.ts'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.ts'
 import {
   silentLogger,
   WalFailed,
@@ -12,12 +12,12 @@ import {
   type LogEntry,
   type LogHardState,
   type LogSnapshot,
-} from '#src/env/index.js'
-import { createWal, hasWal, openWal, type Wal, type WalOptions } from '#src/storage/index.js'
-import { Cipher } from '#src/storage/encryption/cipher.js'
-import { testKey } from '#support/storage/encryption.js'
-import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
-import { thresholdsDrawnIn } from './thresholds.js'
+} from '#src/env/index.ts'
+import { createWal, hasWal, openWal, type Wal, type WalOptions } from '#src/storage/index.ts'
+import { Cipher } from '#src/storage/encryption/cipher.ts'
+import { testKey } from '#support/storage/encryption.ts'
+import { SimCrashed, SimFileSystem } from '../support/sim-file-system.ts'
+import { thresholdsDrawnIn } from './thresholds.ts'
 
 t.setTimeout(0)
 

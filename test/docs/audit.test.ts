@@ -1,8 +1,8 @@
 // Runs the examples of docs/operating/audit.md.
 import t from 'tap'
-import { Workbench } from '../support/workbench.js'
-import { example } from './examples.js'
-import { HEALTHY, Machine, missingMachines } from './machine.js'
+import { Workbench } from '../support/workbench.ts'
+import { example } from './examples.ts'
+import { HEALTHY, Machine, missingMachines } from './machine.ts'
 
 const start = example('docs/operating/audit.md', 'quorate --quorate-audit-output')
 const search = example('docs/operating/audit.md', 'etcdctl put')

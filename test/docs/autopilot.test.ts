@@ -1,10 +1,10 @@
 // Runs docs/operating/autopilot.md: three members with the command line of the page.
 import t from 'tap'
-import { freeAddress } from '../support/cluster.js'
-import { READY_LINE, serverCommand } from '../support/server.js'
-import { waitFor } from '../support/wait.js'
-import { Workbench } from '../support/workbench.js'
-import { example } from './examples.js'
+import { freeAddress } from '../support/cluster.ts'
+import { READY_LINE, serverCommand } from '../support/server.ts'
+import { waitFor } from '../support/wait.ts'
+import { Workbench } from '../support/workbench.ts'
+import { example } from './examples.ts'
 
 const start = example('docs/operating/autopilot.md', 'etcd --name=a')
 

@@ -1,12 +1,12 @@
 // Runs docs/operating/backup.md on three control-plane nodes of kubeadm: their cluster is archived, loses everything,
 // and is restored.
 import t from 'tap'
-import { Workbench } from '../support/workbench.js'
-import { example } from './examples.js'
-import { ETCDCTL, startControlPlane } from './kubeadm.js'
-import { HEALTHY, type Machine, missingMachines } from './machine.js'
-import { installServices } from './services.js'
-import { matchesShown } from './shown-output.js'
+import { Workbench } from '../support/workbench.ts'
+import { example } from './examples.ts'
+import { ETCDCTL, startControlPlane } from './kubeadm.ts'
+import { HEALTHY, type Machine, missingMachines } from './machine.ts'
+import { installServices } from './services.ts'
+import { matchesShown } from './shown-output.ts'
 
 const install = example('docs/operating/backup.md', 'install -m 644')
 const byHand = example('docs/operating/backup.md', 'quorate backup run')

@@ -2,10 +2,10 @@
 // further host name, and the rounds of a new CA under load. Then replaces one, as docs/operating/cluster.md says.
 import { readFileSync } from 'node:fs'
 import t, { type Test } from 'tap'
-import { Workbench } from '../support/workbench.js'
-import { example } from './examples.js'
-import { HEALTHY, Machine, changeable, missingMachines } from './machine.js'
-import { installServices } from './services.js'
+import { Workbench } from '../support/workbench.ts'
+import { example } from './examples.ts'
+import { HEALTHY, Machine, changeable, missingMachines } from './machine.ts'
+import { installServices } from './services.ts'
 
 const unit = example('docs/operating/hosts.md', 'useradd')
 const create = example('docs/operating/hosts.md', 'quorate cert create m1=10.0.0.1 ')

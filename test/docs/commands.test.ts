@@ -3,12 +3,12 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { SUBCOMMANDS } from '#src/tools/cli/index.js'
-import { ProgramThread } from '../support/own-etcdctl.js'
-import { missingReference } from '../support/reference-etcd.js'
-import { repositoryRoot } from '../support/repository.js'
-import { waitFor } from '../support/wait.js'
-import { Workbench } from '../support/workbench.js'
+import { SUBCOMMANDS } from '#src/tools/cli/index.ts'
+import { ProgramThread } from '../support/own-etcdctl.ts'
+import { missingReference } from '../support/reference-etcd.ts'
+import { repositoryRoot } from '../support/repository.ts'
+import { waitFor } from '../support/wait.ts'
+import { Workbench } from '../support/workbench.ts'
 
 /** Default and description by flag, such as `-w, --write-out`. */
 type Flags = Record<string, readonly [initial: string, help: string]>

@@ -5,11 +5,11 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { parse } from 'yaml'
-import { decodeRecord, encodeRecord } from '#src/member/witness/record.js'
-import { matches, throws } from '#support/match.js'
-import { readOptions } from '../stress/chaos/options.js'
-import { repositoryRoot } from '../support/repository.js'
-import { example, examples, examplesOf, pages } from './examples.js'
+import { decodeRecord, encodeRecord } from '#src/member/witness/record.ts'
+import { matches, throws } from '#support/match.ts'
+import { readOptions } from '../stress/chaos/options.ts'
+import { repositoryRoot } from '../support/repository.ts'
+import { example, examples, examplesOf, pages } from './examples.ts'
 
 /** Fenced text that cannot be run. */
 const PICTURES = [

@@ -1,10 +1,10 @@
 // Runs the examples of docs/operating/diagnose.md and undelete.md.
 import t from 'tap'
-import { waitFor } from '../support/wait.js'
-import { Workbench } from '../support/workbench.js'
-import { example } from './examples.js'
-import { Machine, missingMachines } from './machine.js'
-import { isShown, matchesShown } from './shown-output.js'
+import { waitFor } from '../support/wait.ts'
+import { Workbench } from '../support/workbench.ts'
+import { example } from './examples.ts'
+import { Machine, missingMachines } from './machine.ts'
+import { isShown, matchesShown } from './shown-output.ts'
 
 const limits = example('docs/operating/diagnose.md', 'events:')
 const RATES = /[\d.]+(?= calls)|(?<=^ +)[\d.]+(?= {2})/gm

@@ -3,8 +3,8 @@ import { readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { status } from '@grpc/grpc-js'
 import t from 'tap'
-import { errors } from '#src/proto/index.js'
-import { repositoryRoot } from '../support/repository.js'
+import { errors } from '#src/proto/index.ts'
+import { repositoryRoot } from '../support/repository.ts'
 
 const read = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8')
 const bare = (message: string): string => message.replace(/^etcdserver: /, '')

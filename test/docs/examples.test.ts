@@ -1,12 +1,12 @@
 // Runs the examples of README.md, routine tasks on the cluster of docs/getting-started.md, and the
 // systemd service of docs/operating/hosts.md.
 import t, { type Test } from 'tap'
-import { matches } from '#support/match.js'
-import { repositoryRoot } from '../support/repository.js'
-import { Workbench } from '../support/workbench.js'
-import { example } from './examples.js'
-import { changeable, HEALTHY, Machine, missingMachines } from './machine.js'
-import { installServices } from './services.js'
+import { matches } from '#support/match.ts'
+import { repositoryRoot } from '../support/repository.ts'
+import { Workbench } from '../support/workbench.ts'
+import { example } from './examples.ts'
+import { changeable, HEALTHY, Machine, missingMachines } from './machine.ts'
+import { installServices } from './services.ts'
 
 const clone = example('README.md', 'npm ci && npm start')
 const putAndGet = example('README.md', 'node bin/quorate.js put')

@@ -2,8 +2,8 @@
 // searches for these calls.
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { repositoryRoot } from '../support/repository.js'
-import { slashed } from '#support/host/platform.js'
+import { repositoryRoot } from '../support/repository.ts'
+import { slashed } from '#support/host/platform.ts'
 
 export interface Example {
   readonly page: string

@@ -3,9 +3,9 @@
 import { cpSync, mkdirSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { stringify } from 'yaml'
-import { mustFindTool } from '../support/repository.js'
-import type { Workbench } from '../support/workbench.js'
-import { HEALTHY, Machine } from './machine.js'
+import { mustFindTool } from '../support/repository.ts'
+import type { Workbench } from '../support/workbench.ts'
+import { HEALTHY, Machine } from './machine.ts'
 
 export interface Node {
   readonly name: string

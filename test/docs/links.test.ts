@@ -4,8 +4,8 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import t from 'tap'
-import { repositoryRoot } from '../support/repository.js'
-import { type Page, isRelative, parsePage } from './markdown.js'
+import { repositoryRoot } from '../support/repository.ts'
+import { type Page, isRelative, parsePage } from './markdown.ts'
 
 const DIRECTORIES = ['.github', 'bench', 'bin', 'deploy', 'docs', 'examples', 'proto', 'scripts', 'src', 'test']
 /** Paths that a documented command creates. */

@@ -4,11 +4,11 @@ import { spawnSync } from 'node:child_process'
 import { copyFileSync, readFileSync, rmSync, writeFileSync, readdirSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
-import { Child, cleanEnvironment } from '../support/child.js'
-import { findTool, missing, repositoryRoot } from '../support/repository.js'
-import { waitFor } from '../support/wait.js'
-import type { Workbench } from '../support/workbench.js'
-import { LogCheck } from '../support/log-check.js'
+import { Child, cleanEnvironment } from '../support/child.ts'
+import { findTool, missing, repositoryRoot } from '../support/repository.ts'
+import { waitFor } from '../support/wait.ts'
+import type { Workbench } from '../support/workbench.ts'
+import { LogCheck } from '../support/log-check.ts'
 
 /** Time limit of one script. */
 const SCRIPT_TIMEOUT_S = 280

@@ -1,11 +1,11 @@
 // Runs the operating pages on three machines, in the order of a cluster's life: from etcd to quorate, three members
 // from a snapshot, monitoring by Prometheus, a replaced member, and back to etcd.
 import t from 'tap'
-import { containing, matches } from '#support/match.js'
-import { findTool, missing } from '../support/repository.js'
-import { Workbench } from '../support/workbench.js'
-import { example } from './examples.js'
-import { changeable, HEALTHY, HOME, Machine, missingMachines } from './machine.js'
+import { containing, matches } from '#support/match.ts'
+import { findTool, missing } from '../support/repository.ts'
+import { Workbench } from '../support/workbench.ts'
+import { example } from './examples.ts'
+import { changeable, HEALTHY, HOME, Machine, missingMachines } from './machine.ts'
 
 const compaction = example('docs/operating/space.md', 'etcd --auto-compaction-mode')
 const restore = example('docs/operating/backup.md', 'quorate snapshot restore')

@@ -5,9 +5,9 @@ import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { BACKUP_ALERTS, DASHBOARD, MEMBER_ALERTS, rulesOf } from '../ecosystem/monitoring/files.js'
-import { repositoryRoot } from '../support/repository.js'
-import { parsePage } from './markdown.js'
+import { BACKUP_ALERTS, DASHBOARD, MEMBER_ALERTS, rulesOf } from '../ecosystem/monitoring/files.ts'
+import { repositoryRoot } from '../support/repository.ts'
+import { parsePage } from './markdown.ts'
 
 const read = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8')
 const rules = rulesOf(MEMBER_ALERTS, BACKUP_ALERTS)

@@ -3,12 +3,12 @@
 // internal/component/pyroscope/scrape/target.go.
 import t, { type Test } from 'tap'
 import { parse } from 'yaml'
-import { PprofHandler } from '#src/api/http/pprof-handler.js'
-import { silentLogger } from '#src/env/index.js'
-import { serve } from '#support/api/http.js'
-import { until } from '#support/base.js'
-import { HandClock } from '#support/env.js'
-import { example } from './examples.js'
+import { PprofHandler } from '#src/api/http/pprof-handler.ts'
+import { silentLogger } from '#src/env/index.ts'
+import { serve } from '#support/api/http.ts'
+import { until } from '#support/base.ts'
+import { HandClock } from '#support/env.ts'
+import { example } from './examples.ts'
 
 interface Scrapes {
   readonly intervalSeconds: number

@@ -1,8 +1,8 @@
 // Takes a cluster of three, in the state `new`, through every procedure of docs/operating/lost-majority.md. The suites
 // containers and hosts provide the clusters.
 import type { Test } from 'tap'
-import { waitFor } from '../support/wait.js'
-import { type SetUp, blocksUnder, isFor } from './recovery-page.js'
+import { waitFor } from '../support/wait.ts'
+import { type SetUp, blocksUnder, isFor } from './recovery-page.ts'
 
 /** A running cluster. Its methods take a member's position, and throw when a command fails. */
 export interface Site {

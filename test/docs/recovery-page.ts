@@ -1,8 +1,8 @@
 // Finds the commands of docs/operating/lost-majority.md. The first line of each block names the set-ups that it is for.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { repositoryRoot } from '../support/repository.js'
-import { examplesIn } from './examples.js'
+import { repositoryRoot } from '../support/repository.ts'
+import { examplesIn } from './examples.ts'
 
 export type SetUp = 'systemd' | 'configuration file' | 'Compose'
 

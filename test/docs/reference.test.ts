@@ -4,8 +4,8 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { repositoryRoot } from '../support/repository.js'
-import { slashed } from '#support/host/platform.js'
+import { repositoryRoot } from '../support/repository.ts'
+import { slashed } from '#support/host/platform.ts'
 
 const read = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8')
 const filesBelow = (directory: string): string[] =>

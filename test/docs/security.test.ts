@@ -1,10 +1,10 @@
 // Runs docs/operating/hosts.md and security.md on three machines: TLS from scratch, then authentication and RBAC.
 import t from 'tap'
-import { Workbench } from '../support/workbench.js'
-import { example } from './examples.js'
-import { HEALTHY, Machine, missingMachines } from './machine.js'
-import { installServices } from './services.js'
-import { matchesShown } from './shown-output.js'
+import { Workbench } from '../support/workbench.ts'
+import { example } from './examples.ts'
+import { HEALTHY, Machine, missingMachines } from './machine.ts'
+import { installServices } from './services.ts'
+import { matchesShown } from './shown-output.ts'
 
 const unit = example('docs/operating/hosts.md', 'useradd')
 const certificates = example('docs/operating/hosts.md', 'quorate cert create m1=10.0.0.1 ')

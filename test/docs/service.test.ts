@@ -5,14 +5,14 @@
 import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
 import t from 'tap'
-import { startMember } from '#src/index.js'
-import { type Child, cleanEnvironment } from '../support/child.js'
-import { freePortPair } from '../support/ports.js'
-import { frequentCommand } from '../support/quorate-command.js'
-import { findTool, missing, repositoryRoot } from '../support/repository.js'
-import { waitFor } from '../support/wait.js'
-import { Workbench } from '../support/workbench.js'
-import { example } from './examples.js'
+import { startMember } from '#src/index.ts'
+import { type Child, cleanEnvironment } from '../support/child.ts'
+import { freePortPair } from '../support/ports.ts'
+import { frequentCommand } from '../support/quorate-command.ts'
+import { findTool, missing, repositoryRoot } from '../support/repository.ts'
+import { waitFor } from '../support/wait.ts'
+import { Workbench } from '../support/workbench.ts'
+import { example } from './examples.ts'
 
 const FILES = {
   'member.js': example('docs/node/service.md', 'import { startMember }'),

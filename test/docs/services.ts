@@ -2,8 +2,8 @@
 // has the real ones.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { repositoryRoot } from '../support/repository.js'
-import type { Machine } from './machine.js'
+import { repositoryRoot } from '../support/repository.ts'
+import type { Machine } from './machine.ts'
 
 const { version } = JSON.parse(readFileSync(join(repositoryRoot, 'package.json'), 'utf8')) as { version: string }
 

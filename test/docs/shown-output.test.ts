@@ -2,7 +2,7 @@
 //
 // Runs: quick
 import t from 'tap'
-import { isShown } from './shown-output.js'
+import { isShown } from './shown-output.ts'
 
 t.test('ignores IDs, times, sizes, spacing and omitted lines', async (t) => {
   for (const [printed, shown] of [

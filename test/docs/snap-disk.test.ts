@@ -1,9 +1,9 @@
 // Follows "A disk for member/snap" of docs/operating/migration.md on real file systems, in a cluster with etcd.
 import t from 'tap'
-import { containing } from '#support/match.js'
-import { Workbench } from '../support/workbench.js'
-import { example } from './examples.js'
-import { HEALTHY, Machine, missingMachines } from './machine.js'
+import { containing } from '#support/match.ts'
+import { Workbench } from '../support/workbench.ts'
+import { example } from './examples.ts'
+import { HEALTHY, Machine, missingMachines } from './machine.ts'
 
 const procedure = example('docs/operating/migration.md', 'disk=$(realpath')
 const skip = missingMachines('etcd 3.5', 'etcdctl 3.5', 'curl')

@@ -1,10 +1,10 @@
 // Follows "Out of space" of docs/operating/space.md word for word: at the quota, and on small file systems that the
 // member or another program has filled.
 import t, { type Test } from 'tap'
-import { waitFor } from '../support/wait.js'
-import { Workbench } from '../support/workbench.js'
-import { example } from './examples.js'
-import { HEALTHY, HOME, Machine, missingMachines } from './machine.js'
+import { waitFor } from '../support/wait.ts'
+import { Workbench } from '../support/workbench.ts'
+import { example } from './examples.ts'
+import { HEALTHY, HOME, Machine, missingMachines } from './machine.ts'
 
 const procedure = example('docs/operating/space.md', 'etcdctl alarm list')
 const skip = missingMachines('etcdctl', 'curl')

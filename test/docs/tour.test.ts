@@ -1,11 +1,11 @@
 // Follows the tour of docs/getting-started.md, and compares the outputs that other pages show of its cluster.
 import t from 'tap'
-import { repositoryRoot } from '../support/repository.js'
-import { waitFor } from '../support/wait.js'
-import { Workbench } from '../support/workbench.js'
-import { example } from './examples.js'
-import { HOME, Machine, missingMachines } from './machine.js'
-import { isShown, matchesShown } from './shown-output.js'
+import { repositoryRoot } from '../support/repository.ts'
+import { waitFor } from '../support/wait.ts'
+import { Workbench } from '../support/workbench.ts'
+import { example } from './examples.ts'
+import { HOME, Machine, missingMachines } from './machine.ts'
+import { isShown, matchesShown } from './shown-output.ts'
 
 const STATE = '/run/terminal'
 

@@ -1,13 +1,13 @@
 // Runs the examples of docs/operating/witness.md on two members, and checks what `status`, `health` and `leave` say.
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { Cluster, type ClusterMember, STEADY_LEADER } from '../support/cluster.js'
-import { ObjectStorage, missingObjectStorage } from '../support/object-storage.js'
-import { frequentCommand, quorateCommand } from '../support/quorate-command.js'
-import { waitFor } from '../support/wait.js'
-import { Workbench } from '../support/workbench.js'
-import { example } from './examples.js'
-import { matchesShown } from './shown-output.js'
+import { matches } from '#support/match.ts'
+import { Cluster, type ClusterMember, STEADY_LEADER } from '../support/cluster.ts'
+import { ObjectStorage, missingObjectStorage } from '../support/object-storage.ts'
+import { frequentCommand, quorateCommand } from '../support/quorate-command.ts'
+import { waitFor } from '../support/wait.ts'
+import { Workbench } from '../support/workbench.ts'
+import { example } from './examples.ts'
+import { matchesShown } from './shown-output.ts'
 
 const policy = example('docs/operating/witness.md', '{')
 const settings = example('docs/operating/witness.md', 'ETCD_QUORATE_WITNESS=')

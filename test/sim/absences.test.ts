@@ -1,8 +1,8 @@
 // Members return to nearly full disks and to a reached quota (server/absences.ts).
 //
 // Runs: long, computing
-import { hasFixedSeeds, seedsToRun } from '#support/base.js'
-import { ABSENCES, playAbsence } from './server/absences.js'
+import { hasFixedSeeds, seedsToRun } from '#support/base.ts'
+import { ABSENCES, playAbsence } from './server/absences.ts'
 
 /** Together they draw both places of the log, and both round-trip times. */
 const FIXED_SEEDS = [2, 3]

@@ -2,13 +2,13 @@
 //
 // Runs: computing
 import assert from 'node:assert/strict'
-import { AutoMemberChanges } from '#src/member/cluster/auto-member-changes.js'
-import { errors, etcdserverpb, messageOf } from '#src/proto/index.js'
-import { CLUSTER } from './server/client.js'
-import { LEARNER_READS, type Machine } from './server/machine.js'
-import { patch } from './server/patch.js'
-import { BASE_FLAGS } from './server/scenario.js'
-import { type Script, type Stage, type Three, play } from './server/stage.js'
+import { AutoMemberChanges } from '#src/member/cluster/auto-member-changes.ts'
+import { errors, etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { CLUSTER } from './server/client.ts'
+import { LEARNER_READS, type Machine } from './server/machine.ts'
+import { patch } from './server/patch.ts'
+import { BASE_FLAGS } from './server/scenario.ts'
+import { type Script, type Stage, type Three, play } from './server/stage.ts'
 
 const PASSWORD = '--quorate-root-password-file=/etc/password'
 const OTHER_PASSWORD = '--quorate-root-password-file=/etc/keys'

@@ -3,10 +3,10 @@
 //
 // Runs: long, computing
 import t from 'tap'
-import { seededRandom, seedsToRun } from '#support/base.js'
-import type { Work } from './bounded/meter.js'
-import { UNSLICED } from './bounded/unsliced.js'
-import { type Kind, World } from './bounded/world.js'
+import { seededRandom, seedsToRun } from '#support/base.ts'
+import type { Work } from './bounded/meter.ts'
+import { UNSLICED } from './bounded/unsliced.ts'
+import { type Kind, World } from './bounded/world.ts'
 
 t.setTimeout(0)
 

@@ -3,15 +3,15 @@
 //
 // Runs: long, computing
 import assert from 'node:assert/strict'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { LoggedEventHistory } from '#src/server/event-history.js'
-import { matches } from '#support/match.js'
-import { KV, MAINTENANCE, rpcsOf } from './server/client.js'
-import { USUAL_WAL_DIR } from './server/disks.js'
-import type { Machine } from './server/machine.js'
-import { patch } from './server/patch.js'
-import { BASE_FLAGS, type FixedScenario } from './server/scenario.js'
-import { type Stage, play } from './server/stage.js'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { LoggedEventHistory } from '#src/server/event-history.ts'
+import { matches } from '#support/match.ts'
+import { KV, MAINTENANCE, rpcsOf } from './server/client.ts'
+import { USUAL_WAL_DIR } from './server/disks.ts'
+import type { Machine } from './server/machine.ts'
+import { patch } from './server/patch.ts'
+import { BASE_FLAGS, type FixedScenario } from './server/scenario.ts'
+import { type Stage, play } from './server/stage.ts'
 
 /** Long enough for two purges. */
 const PURGED_MS = 65_000

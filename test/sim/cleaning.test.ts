@@ -4,14 +4,14 @@
 // Runs: computing
 import { setImmediate as promises } from 'node:timers/promises'
 import t from 'tap'
-import { type BackendRow, silentLogger } from '#src/env/index.js'
-import { THRESHOLDS } from '#src/storage/thresholds.js'
-import { DiskStore } from '#src/storage/values/disk-store.js'
-import { ValueLog } from '#src/storage/values/value-log.js'
-import { seededRandom } from '#support/base.js'
-import { MemoryBackend } from '#support/core/mvcc.js'
-import { HandClock } from '#support/env.js'
-import { SimFileSystem } from '../support/sim-file-system.js'
+import { type BackendRow, silentLogger } from '#src/env/index.ts'
+import { THRESHOLDS } from '#src/storage/thresholds.ts'
+import { DiskStore } from '#src/storage/values/disk-store.ts'
+import { ValueLog } from '#src/storage/values/value-log.ts'
+import { seededRandom } from '#support/base.ts'
+import { MemoryBackend } from '#support/core/mvcc.ts'
+import { HandClock } from '#support/env.ts'
+import { SimFileSystem } from '../support/sim-file-system.ts'
 
 t.setTimeout(0)
 

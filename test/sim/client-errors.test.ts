@@ -7,6 +7,6 @@ import { Worker } from 'node:worker_threads'
 import t from 'tap'
 
 t.setTimeout(0)
-const worker = new Worker(new URL('client/error-steps.js', import.meta.url), { execArgv: [] })
+const worker = new Worker(new URL('client/error-steps.ts', import.meta.url), { execArgv: [] })
 const [steps] = (await once(worker, 'message')) as [Map<string, string[]>]
 for (const [step, wrong] of steps) t.strictSame(wrong, [], step)

@@ -1,9 +1,9 @@
 // The client simulation finds each planted mistake, and names it.
 //
-// Runs: nightly, long, computing
+// Runs: release, long, computing
 import t from 'tap'
-import { MISTAKES } from './client/mistakes.js'
-import { sweep } from './client/sweep.js'
+import { MISTAKES } from './client/mistakes.ts'
+import { sweep } from './client/sweep.ts'
 
 t.setTimeout(0)
 const seeds = Array.from({ length: 500 }, (_, i) => i + 1)

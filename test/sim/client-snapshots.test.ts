@@ -2,10 +2,10 @@
 //
 // Runs: computing
 import assert from 'node:assert/strict'
-import { errors, etcdserverpb, messageOf } from '#src/proto/index.js'
-import { CLUSTER, MAINTENANCE } from './server/client.js'
-import type { Machine } from './server/machine.js'
-import { type Script, type Stage, type Three, playAll } from './server/stage.js'
+import { errors, etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { CLUSTER, MAINTENANCE } from './server/client.ts'
+import type { Machine } from './server/machine.ts'
+import { type Script, type Stage, type Three, playAll } from './server/stage.ts'
 
 const KEY = 'acknowledged before the snapshot'
 const REFUSAL = errors.snapshotUnconfirmed.message

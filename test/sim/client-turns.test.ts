@@ -1,9 +1,9 @@
 // Locks, `lead`, maps and the leases of `put` in scripted scenes: what they report, and what they leave on the server.
 import t, { type Test } from 'tap'
-import { EtcdError, type Leadership, type ReportEvent } from '#src/index.js'
-import { seededRandom, seedsToRun } from '#support/base.js'
-import { containing, matches, rejects } from '#support/match.js'
-import { type Program, type Stage, onStage } from './client/stage.js'
+import { EtcdError, type Leadership, type ReportEvent } from '#src/index.ts'
+import { seededRandom, seedsToRun } from '#support/base.ts'
+import { containing, matches, rejects } from '#support/match.ts'
+import { type Program, type Stage, onStage } from './client/stage.ts'
 
 const scene = (name: string, play: (t: Test, stage: Stage) => Promise<void>): void =>
   void t.test(name, (t) => onStage((stage) => play(t, stage)))

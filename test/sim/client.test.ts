@@ -2,8 +2,8 @@
 //
 // Runs: quick, long, computing
 import t from 'tap'
-import { hasFixedSeeds, seedsToRun } from '#support/base.js'
-import { sweep } from './client/sweep.js'
+import { hasFixedSeeds, seedsToRun } from '#support/base.ts'
+import { sweep } from './client/sweep.ts'
 
 /** Cases that the fixed seeds must reach, so that a change cannot make the simulation harmless. */
 const REACHED = [

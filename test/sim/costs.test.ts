@@ -6,12 +6,12 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { Session } from 'node:inspector'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { countBytes } from '../support/byte-counts.js'
-import { repositoryRoot } from '../support/repository.js'
-import type { Costs, Load } from './server/costs.js'
+import { countBytes } from '../support/byte-counts.ts'
+import { repositoryRoot } from '../support/repository.ts'
+import type { Costs, Load } from './server/costs.ts'
 
 const PATH = join(repositoryRoot, 'test/sim/testdata/costs.json')
-const PRODUCT = pathToFileURL(join(repositoryRoot, 'dist/')).href
+const PRODUCT = pathToFileURL(join(repositoryRoot, 'src/')).href
 /** A change of timing alone moves the batches a little. A figure that has fallen must be recorded, to stay held. */
 const RISE_MAX = 1.05
 const FALL_MAX = 0.85
@@ -43,7 +43,7 @@ function countCalls(): () => number {
   return () => {
     let calls = 0
     session.post('Profiler.takePreciseCoverage', (_, { result }) => {
-      for (const { functions } of result.filter(({ url }) => url.startsWith(PRODUCT) && !url.endsWith('/poison.js')))
+      for (const { functions } of result.filter(({ url }) => url.startsWith(PRODUCT) && !url.endsWith('/poison.ts')))
         for (const { ranges } of functions) calls += ranges[0]!.count
     })
     return calls
@@ -53,7 +53,7 @@ function countCalls(): () => number {
 const takeCalls = countCalls()
 let onBytes: Parameters<typeof countBytes>[1] = () => undefined
 countBytes(import.meta.url, (name, amount) => onBytes(name, amount))
-const meter = new (await import('./server/costs.js')).CostMeter(takeCalls)
+const meter = new (await import('./server/costs.ts')).CostMeter(takeCalls)
 onBytes = (name, amount) => {
   if (meter.isMeasuring && (name.startsWith('peer') || isCalledByProduct())) meter.add(name, amount)
 }

@@ -2,11 +2,11 @@
 //
 // Runs: computing
 import assert from 'node:assert/strict'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { Bystander } from './server/bystander.js'
-import { KV } from './server/client.js'
-import type { Machine } from './server/machine.js'
-import { type Stage, play } from './server/stage.js'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { Bystander } from './server/bystander.ts'
+import { KV } from './server/client.ts'
+import type { Machine } from './server/machine.ts'
+import { type Stage, play } from './server/stage.ts'
 
 const PUTS = 2300
 

@@ -2,15 +2,15 @@
 //
 // Runs: long, computing
 import assert from 'node:assert/strict'
-import { LeaderTransfer } from '#src/member/cluster/leader-transfer.js'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { STEADY_LEADER } from '../support/cluster.js'
-import { CHANGE_MS } from './server/bystander.js'
-import { CLUSTER, MAINTENANCE } from './server/client.js'
-import { bothWays, markLinks, starve } from './server/faults.js'
-import type { Machine } from './server/machine.js'
-import { BASE_FLAGS } from './server/scenario.js'
-import { type Stage, play } from './server/stage.js'
+import { LeaderTransfer } from '#src/member/cluster/leader-transfer.ts'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { STEADY_LEADER } from '../support/cluster.ts'
+import { CHANGE_MS } from './server/bystander.ts'
+import { CLUSTER, MAINTENANCE } from './server/client.ts'
+import { bothWays, markLinks, starve } from './server/faults.ts'
+import type { Machine } from './server/machine.ts'
+import { BASE_FLAGS } from './server/scenario.ts'
+import { type Stage, play } from './server/stage.ts'
 
 const BY_LINKS = 'log: handing over because of bad links'
 

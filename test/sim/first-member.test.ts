@@ -2,12 +2,12 @@
 //
 // Runs: computing
 import assert from 'node:assert/strict'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { CLUSTER } from './server/client.js'
-import { DATA_DIR } from './server/disks.js'
-import type { Machine } from './server/machine.js'
-import { restoreMember, saveSnapshot } from './server/slips.js'
-import { type Script, type Stage, type Three, playAll } from './server/stage.js'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { CLUSTER } from './server/client.ts'
+import { DATA_DIR } from './server/disks.ts'
+import type { Machine } from './server/machine.ts'
+import { restoreMember, saveSnapshot } from './server/slips.ts'
+import { type Script, type Stage, type Three, playAll } from './server/stage.ts'
 
 const REFUSAL =
   /different origins: this cluster began empty in the place of another.*state=join.*existing.*delete (\S+)/

@@ -3,16 +3,16 @@
 //
 // Runs: long, computing
 import assert from 'node:assert/strict'
-import { REVISION_BUMP } from '#src/base/index.js'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { FLAG_ORDER } from '#src/server/bootstrap/plan.js'
-import { DiskSpace } from '#src/server/disk/disk-space.js'
-import { WITNESS } from './server/bucket.js'
-import { KV } from './server/client.js'
-import { DATA_DIR } from './server/disks.js'
-import type { Machine } from './server/machine.js'
-import { patch } from './server/patch.js'
-import { type Script, type Stage, type Three, playAll, putOf } from './server/stage.js'
+import { REVISION_BUMP } from '#src/base/index.ts'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { FLAG_ORDER } from '#src/server/bootstrap/plan.ts'
+import { DiskSpace } from '#src/server/disk/disk-space.ts'
+import { WITNESS } from './server/bucket.ts'
+import { KV } from './server/client.ts'
+import { DATA_DIR } from './server/disks.ts'
+import type { Machine } from './server/machine.ts'
+import { patch } from './server/patch.ts'
+import { type Script, type Stage, type Three, playAll, putOf } from './server/stage.ts'
 
 const FORCE = '--force-new-cluster'
 const MEMBER = `${DATA_DIR}/member`

@@ -2,9 +2,9 @@
 //
 // Runs: long, computing
 import t from 'tap'
-import { hasFixedSeeds, seedsToRun } from '#support/base.js'
-import { PLANTED_MISTAKES } from './formation/mistakes.js'
-import { World } from './formation/world.js'
+import { hasFixedSeeds, seedsToRun } from '#support/base.ts'
+import { PLANTED_MISTAKES } from './formation/mistakes.ts'
+import { World } from './formation/world.ts'
 
 const SEEDS = 400
 /** Number of seeds within which each planted mistake must be found. */

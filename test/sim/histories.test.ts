@@ -1,8 +1,8 @@
 // Two histories never mix, and members of one never refuse each other (server/histories.ts).
 //
 // Runs: long, computing
-import { hasFixedSeeds, seedsToRun } from '#support/base.js'
-import { type HistoryPlan, playHistories } from './server/histories.js'
+import { hasFixedSeeds, seedsToRun } from '#support/base.ts'
+import { type HistoryPlan, playHistories } from './server/histories.ts'
 
 const USUAL: HistoryPlan = {
   empty: 'majority',

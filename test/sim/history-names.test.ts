@@ -2,15 +2,15 @@
 //
 // Runs: computing
 import assert from 'node:assert/strict'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.js'
-import { HistoryCheck } from '#src/server/bootstrap/history-check.js'
-import { CLUSTER, MAINTENANCE } from './server/client.js'
-import { WAL_DIR } from './server/disks.js'
-import type { Machine } from './server/machine.js'
-import { patch } from './server/patch.js'
-import { BASE_FLAGS } from './server/scenario.js'
-import { type Script, play } from './server/stage.js'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.ts'
+import { HistoryCheck } from '#src/server/bootstrap/history-check.ts'
+import { CLUSTER, MAINTENANCE } from './server/client.ts'
+import { WAL_DIR } from './server/disks.ts'
+import type { Machine } from './server/machine.ts'
+import { patch } from './server/patch.ts'
+import { BASE_FLAGS } from './server/scenario.ts'
+import { type Script, play } from './server/stage.ts'
 
 const nameOf = ({ member }: Machine) => member?.cluster.history.name
 

@@ -2,14 +2,14 @@
 //
 // Runs: computing
 import assert from 'node:assert/strict'
-import { RawNode } from '#src/core/raft/index.js'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { CLUSTER, MAINTENANCE } from './server/client.js'
-import { DATA_DIR } from './server/disks.js'
-import { markLinks } from './server/faults.js'
-import type { Machine } from './server/machine.js'
-import { patch } from './server/patch.js'
-import { type Script, type Stage, type Three, playAll } from './server/stage.js'
+import { RawNode } from '#src/core/raft/index.ts'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { CLUSTER, MAINTENANCE } from './server/client.ts'
+import { DATA_DIR } from './server/disks.ts'
+import { markLinks } from './server/faults.ts'
+import type { Machine } from './server/machine.ts'
+import { patch } from './server/patch.ts'
+import { type Script, type Stage, type Three, playAll } from './server/stage.ts'
 
 const MEMBER_DIR = `${DATA_DIR}/member`
 const idOf = ({ process }: Machine) => process!.server.memberId!

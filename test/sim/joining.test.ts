@@ -2,11 +2,11 @@
 //
 // Runs: computing
 import assert from 'node:assert/strict'
-import { etcdserverpb, messageOf, mvccpb } from '#src/proto/index.js'
-import { AcknowledgedWrites } from '../support/ledger.js'
-import { CLUSTER, KV } from './server/client.js'
-import type { Machine } from './server/machine.js'
-import { type Stage, type Three, playAll, putOf } from './server/stage.js'
+import { etcdserverpb, messageOf, mvccpb } from '#src/proto/index.ts'
+import { AcknowledgedWrites } from '../support/ledger.ts'
+import { CLUSTER, KV } from './server/client.ts'
+import type { Machine } from './server/machine.ts'
+import { type Stage, type Three, playAll, putOf } from './server/stage.ts'
 
 const idOf = ({ process }: Machine) => process!.server.memberId!
 const valueOf = (key: string): Buffer => Buffer.from(key.padEnd(100, key))

@@ -2,13 +2,13 @@
 //
 // Runs: computing
 import assert from 'node:assert/strict'
-import { PeerContext } from '#src/net/peer/context.js'
-import { etcdserverpb, messageOf, quoratepeer } from '#src/proto/index.js'
-import { CLUSTER } from './server/client.js'
-import type { Machine } from './server/machine.js'
-import { patch } from './server/patch.js'
-import { BASE_FLAGS } from './server/scenario.js'
-import { type Stage, play } from './server/stage.js'
+import { PeerContext } from '#src/net/peer/context.ts'
+import { etcdserverpb, messageOf, quoratepeer } from '#src/proto/index.ts'
+import { CLUSTER } from './server/client.ts'
+import type { Machine } from './server/machine.ts'
+import { patch } from './server/patch.ts'
+import { BASE_FLAGS } from './server/scenario.ts'
+import { type Stage, play } from './server/stage.ts'
 
 type Script = (stage: Stage) => Promise<void>
 type Three = [Machine, Machine, Machine]

@@ -3,10 +3,10 @@
 //
 // Runs: computing
 import assert from 'node:assert/strict'
-import { etcdserverpb } from '#src/proto/index.js'
-import { MAINTENANCE } from './server/client.js'
-import type { Machine } from './server/machine.js'
-import { type Script, type Stage, type Three, playAll } from './server/stage.js'
+import { etcdserverpb } from '#src/proto/index.ts'
+import { MAINTENANCE } from './server/client.ts'
+import type { Machine } from './server/machine.ts'
+import { type Script, type Stage, type Three, playAll } from './server/stage.ts'
 
 const KEY = 'precious'
 const REMEMBERS = /this member has seen cluster \w+, and never bootstraps another/

@@ -2,14 +2,14 @@
 // situations, and times them.
 //
 // Runs: long, computing
-import { hasFixedSeeds, seedsToRun } from '#support/base.js'
-import { matches } from '#support/match.js'
-import { BASE_FLAGS, type FixedScenario } from './server/scenario.js'
-import { type SimulateOptions, Sweep, replayCommand, simulate } from './server/simulate.js'
-import { Stage } from './server/stage.js'
-import { WITNESS_TALLIED } from './server/tally.js'
-import { WITNESS_PATHS } from './server/witness.js'
-import type { World } from './server/world.js'
+import { hasFixedSeeds, seedsToRun } from '#support/base.ts'
+import { matches } from '#support/match.ts'
+import { BASE_FLAGS, type FixedScenario } from './server/scenario.ts'
+import { type SimulateOptions, Sweep, replayCommand, simulate } from './server/simulate.ts'
+import { Stage } from './server/stage.ts'
+import { WITNESS_TALLIED } from './server/tally.ts'
+import { WITNESS_PATHS } from './server/witness.ts'
+import type { World } from './server/world.ts'
 
 /** Freely drawn scenarios. A search gives a process many, since the first ones run on cold code. */
 const DRAWN = hasFixedSeeds() ? 2 : 40

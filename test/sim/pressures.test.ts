@@ -1,8 +1,8 @@
 // Bystanders beside slow disks, crowds and slow clients (server/under-pressure.ts).
 //
 // Runs: long, computing
-import { hasFixedSeeds, seedsToRun } from '#support/base.js'
-import { playPressures } from './server/under-pressure.js'
+import { hasFixedSeeds, seedsToRun } from '#support/base.ts'
+import { playPressures } from './server/under-pressure.ts'
 
 /** The first four fail on 0.6.0. A seed keeps its plan for as long as server/pressures.ts draws the same. */
 const FAILED = [

@@ -2,16 +2,16 @@
 //
 // Runs: long, computing
 import assert from 'node:assert/strict'
-import { leaseId } from '#src/base/index.js'
-import { Proposer } from '#src/member/inflight/proposer.js'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { BudgetedIndexBuilder } from '#src/server/memory/budgeted-index-builder.js'
-import { KV, LEASE, MAINTENANCE, rpcsOf } from './server/client.js'
-import { keyValueOf } from './server/ledger.js'
-import type { Machine } from './server/machine.js'
-import { patch } from './server/patch.js'
-import { BASE_FLAGS } from './server/scenario.js'
-import { type Stage, play } from './server/stage.js'
+import { leaseId } from '#src/base/index.ts'
+import { Proposer } from '#src/member/inflight/proposer.ts'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { BudgetedIndexBuilder } from '#src/server/memory/budgeted-index-builder.ts'
+import { KV, LEASE, MAINTENANCE, rpcsOf } from './server/client.ts'
+import { keyValueOf } from './server/ledger.ts'
+import type { Machine } from './server/machine.ts'
+import { patch } from './server/patch.ts'
+import { BASE_FLAGS } from './server/scenario.ts'
+import { type Stage, play } from './server/stage.ts'
 
 const CLUSTER = rpcsOf(etcdserverpb.ClusterService)
 const id = leaseId(7n)

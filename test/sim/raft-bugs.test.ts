@@ -1,10 +1,10 @@
 // The simulator must find every planted bug within its budget of seeds; otherwise its success would prove nothing.
 //
-// Runs: nightly, long, computing
+// Runs: release, long, computing
 import t from 'tap'
-import { PLANTED_BUGS } from './raft/bugs.js'
-import { PLAIN_RAFT } from './raft/options.js'
-import { simulate } from './raft/simulate.js'
+import { PLANTED_BUGS } from './raft/bugs.ts'
+import { PLAIN_RAFT } from './raft/options.ts'
+import { simulate } from './raft/simulate.ts'
 
 t.setTimeout(0)
 

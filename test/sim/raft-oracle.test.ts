@@ -3,16 +3,16 @@
 //
 // Runs: long, computing
 import t from 'tap'
-import { index as toIndex, memberId } from '#src/base/index.js'
-import type { Index, MemberId, Term } from '#src/base/index.js'
-import type { AppendJob, PeerStatus, RaftStatus } from '#src/core/raft/index.js'
-import { ConfState, Entry, EntryType, HardState, Message, MessageType } from '#src/core/raft/pb.js'
-import { throws } from '#support/match.js'
-import { hashEntry } from './raft/member.js'
-import type { Applied } from './raft/member.js'
-import { Oracle } from './raft/oracle.js'
-import type { Observed } from './raft/oracle.js'
-import { quorumsMeet } from './raft/quorums.js'
+import { index as toIndex, memberId } from '#src/base/index.ts'
+import type { Index, MemberId, Term } from '#src/base/index.ts'
+import type { AppendJob, PeerStatus, RaftStatus } from '#src/core/raft/index.ts'
+import { ConfState, Entry, EntryType, HardState, Message, MessageType } from '#src/core/raft/pb.ts'
+import { throws } from '#support/match.ts'
+import { hashEntry } from './raft/member.ts'
+import type { Applied } from './raft/member.ts'
+import { Oracle } from './raft/oracle.ts'
+import type { Observed } from './raft/oracle.ts'
+import { quorumsMeet } from './raft/quorums.ts'
 
 const ids = (...list: number[]): MemberId[] => list.map((id) => memberId(BigInt(id)))
 

@@ -3,9 +3,9 @@
 // Runs: computing
 import { readFileSync } from 'node:fs'
 import t from 'tap'
-import { Violation } from './raft/oracle.js'
-import { FILES, RULES, without } from './raft/witness-rules.js'
-import { World, type WorldHooks } from './raft/world.js'
+import { Violation } from './raft/oracle.ts'
+import { FILES, RULES, without } from './raft/witness-rules.ts'
+import { World, type WorldHooks } from './raft/world.ts'
 
 const STEPS = 3000
 /** A change of Raft shifts all runs. The search then goes on for this many seeds, and notes the new one. */

@@ -2,8 +2,8 @@
 //
 // Runs: computing
 import t from 'tap'
-import { hasFixedSeeds, seedsToRun } from '#support/base.js'
-import { replayCommand, simulate } from './raft/simulate.js'
+import { hasFixedSeeds, seedsToRun } from '#support/base.ts'
+import { replayCommand, simulate } from './raft/simulate.ts'
 
 const STEPS = 4000
 const OPTIONS = { hasWitness: true }

@@ -3,8 +3,8 @@
 //
 // Runs: long, computing
 import t from 'tap'
-import { failureReport, shrink, simulate } from './raft/simulate.js'
-import { World } from './raft/world.js'
+import { failureReport, shrink, simulate } from './raft/simulate.ts'
+import { World } from './raft/world.ts'
 
 const STEPS = 1500
 

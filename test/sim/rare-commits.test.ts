@@ -2,11 +2,11 @@
 //
 // Runs: computing
 import assert from 'node:assert/strict'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { KV, MAINTENANCE } from './server/client.js'
-import type { Machine } from './server/machine.js'
-import { BASE_FLAGS } from './server/scenario.js'
-import { type Script, play, putOf } from './server/stage.js'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { KV, MAINTENANCE } from './server/client.ts'
+import type { Machine } from './server/machine.ts'
+import { BASE_FLAGS } from './server/scenario.ts'
+import { type Script, play, putOf } from './server/stage.ts'
 
 const MIB = 1024 * 1024
 const results = new Map<string, readonly string[]>()

@@ -2,17 +2,17 @@
 //
 // Runs: long, computing
 import assert from 'node:assert/strict'
-import { restoreSnapshot } from '#src/backup/snapshot/index.js'
-import type { MemberId } from '#src/base/index.js'
-import { silentLogger } from '#src/env/index.js'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { readWal } from '#src/storage/index.js'
-import { ProcessClock } from './client/clock.js'
-import { CLUSTER, MAINTENANCE } from './server/client.js'
-import { DATA_DIR, WAL_DIR } from './server/disks.js'
-import type { Machine } from './server/machine.js'
-import { BASE_FLAGS, type FixedScenario } from './server/scenario.js'
-import { type Stage, play } from './server/stage.js'
+import { restoreSnapshot } from '#src/backup/snapshot/index.ts'
+import type { MemberId } from '#src/base/index.ts'
+import { silentLogger } from '#src/env/index.ts'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { readWal } from '#src/storage/index.ts'
+import { ProcessClock } from './client/clock.ts'
+import { CLUSTER, MAINTENANCE } from './server/client.ts'
+import { DATA_DIR, WAL_DIR } from './server/disks.ts'
+import type { Machine } from './server/machine.ts'
+import { BASE_FLAGS, type FixedScenario } from './server/scenario.ts'
+import { type Stage, play } from './server/stage.ts'
 
 const SEGMENT = '0000000000000000-0000000000000000.wal'
 

@@ -1,8 +1,8 @@
 // Three voters and some learners on the simulated network, for tests and bench/replicas.mjs. A message takes 0.25 ms on
 // its way, and the leader handles one at a time, which takes 0.02 ms. Disks take no time.
-import { MEMBER } from '#src/env/index.js'
-import { etcdserverpb } from '#src/proto/index.js'
-import { type ClusterNode, SimCluster } from './cluster/cluster.js'
+import { MEMBER } from '#src/env/index.ts'
+import { etcdserverpb } from '#src/proto/index.ts'
+import { type ClusterNode, SimCluster } from './cluster/cluster.ts'
 
 const WAY_MS = 0.25
 const HANDLING_MS = 0.02

@@ -2,13 +2,13 @@
 //
 // Runs: long, computing
 import t from 'tap'
-import { NO_MEMBER } from '#src/base/index.js'
-import { FAILOVER_DELAY_MS } from '#src/client/failover/probes.js'
-import { runSeed, seededRandom } from '#support/base.js'
-import { matches } from '#support/match.js'
-import { raftpb } from '#src/proto/index.js'
-import type { ClusterNode } from './cluster/cluster.js'
-import { LAG_MAX_MS, measure, put, read, startWorld } from './replica-world.js'
+import { NO_MEMBER } from '#src/base/index.ts'
+import { FAILOVER_DELAY_MS } from '#src/client/failover/probes.ts'
+import { runSeed, seededRandom } from '#support/base.ts'
+import { matches } from '#support/match.ts'
+import { raftpb } from '#src/proto/index.ts'
+import type { ClusterNode } from './cluster/cluster.ts'
+import { LAG_MAX_MS, measure, put, read, startWorld } from './replica-world.ts'
 
 t.setTimeout(0)
 

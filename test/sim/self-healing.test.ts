@@ -2,11 +2,11 @@
 //
 // Runs: computing
 import assert from 'node:assert/strict'
-import { KV } from './server/client.js'
-import { DATA_DIR, type Disks, USUAL_WAL_DIR } from './server/disks.js'
-import type { Machine } from './server/machine.js'
-import { restoreMember, saveSnapshot } from './server/slips.js'
-import { type Script, type Stage, type Three, playAll, putOf } from './server/stage.js'
+import { KV } from './server/client.ts'
+import { DATA_DIR, type Disks, USUAL_WAL_DIR } from './server/disks.ts'
+import type { Machine } from './server/machine.ts'
+import { restoreMember, saveSnapshot } from './server/slips.ts'
+import { type Script, type Stage, type Three, playAll, putOf } from './server/stage.ts'
 
 const FLAGS = ['--snapshot-count=100', '--snapshot-catchup-entries=50', '--max-snapshots=1', '--backend-batch-limit=50']
 const RECORD = `${DATA_DIR}/member/rebuild.json`

@@ -1,11 +1,11 @@
 // The checks of the simulated cluster can fail: each of these searches has a fault of the product, and must report it.
 // They fix the features that the fault needs, to be short, and try seeds in order, to survive changes of timing.
 //
-// Runs: nightly, long, computing
+// Runs: release, long, computing
 import { readFileSync } from 'node:fs'
-import { matches } from '#support/match.js'
-import { BASE_FLAGS } from './server/scenario.js'
-import { type SimulateOptions, replayCommand, simulate } from './server/simulate.js'
+import { matches } from '#support/match.ts'
+import { BASE_FLAGS } from './server/scenario.ts'
+import { type SimulateOptions, replayCommand, simulate } from './server/simulate.ts'
 
 const SEEDS_MAX = 150
 const SHORT = { durationMs: 30_000, hasAuth: false }
@@ -250,7 +250,7 @@ for (const options of SEARCHES) {
 const { default: t } = await import('tap')
 for (const [i, [command, violation]] of found.entries()) matches(t, violation, SEARCHES[i]!.finding, command)
 
-const guarantees = readFileSync(new URL('../../../docs/guarantees.md', import.meta.url), 'utf8')
+const guarantees = readFileSync(new URL('../../docs/guarantees.md', import.meta.url), 'utf8')
 const checks = guarantees.split('\n').flatMap((line) => (line.startsWith('|') ? line.split('|').at(-2)! : []))
 const named = new Set(checks.flatMap((cell) => [...cell.matchAll(/`([a-z -]+)`/g)].map((match) => match[1]!)))
 t.ok(named.size > 15, 'the guarantees name their rules')

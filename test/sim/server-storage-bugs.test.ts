@@ -1,10 +1,10 @@
 // The simulated cluster finds the planted bugs of storage-bugs.ts. It tries seeds in order, because a change of the
 // server shifts the timing of each.
 //
-// Runs: nightly, long, computing
-import { BASE_FLAGS, type FixedScenario } from './server/scenario.js'
-import { replayCommand, simulate } from './server/simulate.js'
-import { STORAGE_BUGS } from './server/storage-bugs.js'
+// Runs: release, long, computing
+import { BASE_FLAGS, type FixedScenario } from './server/scenario.ts'
+import { replayCommand, simulate } from './server/simulate.ts'
+import { STORAGE_BUGS } from './server/storage-bugs.ts'
 
 const SEEDS_MAX = 60
 

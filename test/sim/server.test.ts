@@ -1,10 +1,10 @@
 // Clusters of real servers under faults (docs/internals/testing.md).
 //
 // Runs: long, computing
-import { hasFixedSeeds, seedsToRun } from '#support/base.js'
-import { BASE_FLAGS, FAULTS, type Age, type FixedScenario, LEFT_BEHIND, OUTAGES, RUNBOOKS } from './server/scenario.js'
-import { RARE_PATHS, Sweep, simulate } from './server/simulate.js'
-import { TALLIED, Tally, marksOf } from './server/tally.js'
+import { hasFixedSeeds, seedsToRun } from '#support/base.ts'
+import { BASE_FLAGS, FAULTS, type Age, type FixedScenario, LEFT_BEHIND, OUTAGES, RUNBOOKS } from './server/scenario.ts'
+import { RARE_PATHS, Sweep, simulate } from './server/simulate.ts'
+import { TALLIED, Tally, marksOf } from './server/tally.ts'
 
 /** Freely drawn scenarios. A search gives a process many, since the first ones run on cold code. */
 const DRAWN = hasFixedSeeds() ? 4 : 40

@@ -3,18 +3,18 @@
 //
 // Runs: long, computing
 import t, { type Test } from 'tap'
-import { StateMachine } from '#src/core/apply/index.js'
-import { make, op, request, stateOf } from '#support/core/apply.js'
-import type { LeaseId } from '#src/base/index.js'
-import { type SeededRandom, seededRandom, seedsToRun } from '#support/base.js'
-import { MEMBER } from '#src/env/index.js'
-import { quickClock } from '#support/env.js'
-import { Told } from '#support/member.js'
-import type { Steps } from '#src/core/mvcc/index.js'
-import { etcdserverpb } from '#src/proto/index.js'
-import { SimFileSystem } from '../support/sim-file-system.js'
-import { SimDirectories } from '../support/sim-directories.js'
-import { type ClusterNode, SimCluster } from './cluster/cluster.js'
+import { StateMachine } from '#src/core/apply/index.ts'
+import { make, op, request, stateOf } from '#support/core/apply.ts'
+import type { LeaseId } from '#src/base/index.ts'
+import { type SeededRandom, seededRandom, seedsToRun } from '#support/base.ts'
+import { MEMBER } from '#src/env/index.ts'
+import { quickClock } from '#support/env.ts'
+import { Told } from '#support/member.ts'
+import type { Steps } from '#src/core/mvcc/index.ts'
+import { etcdserverpb } from '#src/proto/index.ts'
+import { SimFileSystem } from '../support/sim-file-system.ts'
+import { SimDirectories } from '../support/sim-directories.ts'
+import { type ClusterNode, SimCluster } from './cluster/cluster.ts'
 
 t.setTimeout(0)
 

@@ -1,8 +1,8 @@
 // One slip during a recovery never makes a member serve wrong data (server/slips.ts).
 //
 // Runs: long, computing
-import { hasFixedSeeds, seedsToRun } from '#support/base.js'
-import { type SlipPlan, playSlip } from './server/slips.js'
+import { hasFixedSeeds, seedsToRun } from '#support/base.ts'
+import { type SlipPlan, playSlip } from './server/slips.ts'
 
 const USUAL: SlipPlan = {
   runbook: 'restore',

@@ -2,15 +2,15 @@
 //
 // Runs: long, computing
 import t, { type Test } from 'tap'
-import { stateOf } from '#support/core/apply.js'
-import { seededRandom } from '#support/base.js'
-import { MEMBER, noMetrics } from '#src/env/index.js'
-import { etcdserverpb, membershippb } from '#src/proto/index.js'
-import { quickClock } from '#support/env.js'
-import { Told } from '#support/member.js'
-import { SimDirectories } from '../support/sim-directories.js'
-import { SimFileSystem } from '../support/sim-file-system.js'
-import { type ClusterNode, SimCluster } from './cluster/cluster.js'
+import { stateOf } from '#support/core/apply.ts'
+import { seededRandom } from '#support/base.ts'
+import { MEMBER, noMetrics } from '#src/env/index.ts'
+import { etcdserverpb, membershippb } from '#src/proto/index.ts'
+import { quickClock } from '#support/env.ts'
+import { Told } from '#support/member.ts'
+import { SimDirectories } from '../support/sim-directories.ts'
+import { SimFileSystem } from '../support/sim-file-system.ts'
+import { type ClusterNode, SimCluster } from './cluster/cluster.ts'
 
 t.setTimeout(0)
 

@@ -2,13 +2,13 @@
 //
 // Runs: computing
 import assert from 'node:assert/strict'
-import { type LeaseId, leaseId } from '#src/base/index.js'
-import { LeaseRequests } from '#src/member/leases/lease-requests.js'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { LEASE } from './server/client.js'
-import type { Machine } from './server/machine.js'
-import { patch } from './server/patch.js'
-import { type Script, type Stage, type Three, playAll } from './server/stage.js'
+import { type LeaseId, leaseId } from '#src/base/index.ts'
+import { LeaseRequests } from '#src/member/leases/lease-requests.ts'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { LEASE } from './server/client.ts'
+import type { Machine } from './server/machine.ts'
+import { patch } from './server/patch.ts'
+import { type Script, type Stage, type Three, playAll } from './server/stage.ts'
 
 const [SESSION, ABANDONED, OTHER] = [leaseId(1n), leaseId(2n), leaseId(3n)]
 

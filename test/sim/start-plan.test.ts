@@ -2,17 +2,17 @@
 //
 // Runs: long, computing
 import t from 'tap'
-import { FileLocked } from '#src/env/index.js'
-import { simulateStartSteps } from '#src/server/forecast.js'
+import { FileLocked } from '#src/env/index.ts'
+import { simulateStartSteps } from '#src/server/forecast.ts'
 import {
   FLAG_ORDER,
   type StartSettings,
   type StepResults,
   type StartStep,
   writesEncryptedData,
-} from '#src/server/bootstrap/plan.js'
-import type { DirectorySurvey } from '#src/server/bootstrap/survey.js'
-import { DATABASES, LOGS, PLAIN_FLAGS, STORES, recordOf } from '#support/server/bootstrap.js'
+} from '#src/server/bootstrap/plan.ts'
+import type { DirectorySurvey } from '#src/server/bootstrap/survey.ts'
+import { DATABASES, LOGS, PLAIN_FLAGS, STORES, recordOf } from '#support/server/bootstrap.ts'
 
 t.setTimeout(0)
 // Most of the time would go into the stacks of refusals.

@@ -8,8 +8,8 @@ import { mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
-import { poison } from '#src/base/index.js'
-import { hintOf } from '#src/core/mvcc/index.js'
+import { poison } from '#src/base/index.ts'
+import { hintOf } from '#src/core/mvcc/index.ts'
 import {
   type Backend,
   type Clock,
@@ -18,22 +18,22 @@ import {
   type Logger,
   type Sealer,
   silentLogger,
-} from '#src/env/index.js'
-import { Cipher, keyIdOf, type SecretKey } from '#src/storage/encryption/cipher.js'
-import { sealedFileSystem } from '#src/storage/encryption/sealed-file-system.js'
-import { openDiskStore } from '#src/storage/index.js'
-import { NoRoom } from '#src/storage/values/disk-room.js'
-import { HEAD_BYTES } from '#src/storage/values/file-format.js'
-import { type OpenCatalogue, openSealedStore } from '#src/storage/values/sealed-store.js'
-import { hasFixedSeeds, type SeededRandom, seedsToRun } from '#support/base.js'
-import type { MemoryBackend } from '#support/core/mvcc.js'
-import { check } from '#support/core/mvcc/search/check.js'
-import { type Disk, MemoryDisk } from '#support/core/mvcc/search/disk.js'
-import { searchStore } from '#support/core/mvcc/search/search.js'
-import { testKey } from '#support/storage/encryption.js'
-import { simCatalogues } from '../support/sim-catalogues.js'
-import { SimFileSystem } from '../support/sim-file-system.js'
-import { SteppedDisk } from '../support/stepped-disk.js'
+} from '#src/env/index.ts'
+import { Cipher, keyIdOf, type SecretKey } from '#src/storage/encryption/cipher.ts'
+import { sealedFileSystem } from '#src/storage/encryption/sealed-file-system.ts'
+import { openDiskStore } from '#src/storage/index.ts'
+import { NoRoom } from '#src/storage/values/disk-room.ts'
+import { HEAD_BYTES } from '#src/storage/values/file-format.ts'
+import { type OpenCatalogue, openSealedStore } from '#src/storage/values/sealed-store.ts'
+import { hasFixedSeeds, type SeededRandom, seedsToRun } from '#support/base.ts'
+import type { MemoryBackend } from '#support/core/mvcc.ts'
+import { check } from '#support/core/mvcc/search/check.ts'
+import { type Disk, MemoryDisk } from '#support/core/mvcc/search/disk.ts'
+import { searchStore } from '#support/core/mvcc/search/search.ts'
+import { testKey } from '#support/storage/encryption.ts'
+import { simCatalogues } from '../support/sim-catalogues.ts'
+import { SimFileSystem } from '../support/sim-file-system.ts'
+import { SteppedDisk } from '../support/stepped-disk.ts'
 
 const BLOCKING_CALLS = new Set<string | symbol>(['readNow', 'touchNow', 'content', 'replace'])
 

@@ -3,11 +3,11 @@
 //
 // Runs: long, computing
 import t from 'tap'
-import { index } from '#src/base/index.js'
-import { seededRandom } from '#support/base.js'
-import { RawNode } from '#src/core/raft/index.js'
-import type { WorldHooks } from './raft/world.js'
-import { simulate } from './raft/simulate.js'
+import { index } from '#src/base/index.ts'
+import { seededRandom } from '#support/base.ts'
+import { RawNode } from '#src/core/raft/index.ts'
+import type { WorldHooks } from './raft/world.ts'
+import { simulate } from './raft/simulate.ts'
 
 /** Few seeds leave a follower behind, so the runs continue until that has happened as often. */
 const RUNS = 40

@@ -1,8 +1,8 @@
 // No slip beside a pair with a witness loses a write, or lets two clusters serve (server/witness-slips.ts).
 //
 // Runs: computing
-import { hasFixedSeeds, seedsToRun } from '#support/base.js'
-import { WITNESS_SLIPS, type WitnessSlipPlan, playWitnessSlip } from './server/witness-slips.js'
+import { hasFixedSeeds, seedsToRun } from '#support/base.ts'
+import { WITNESS_SLIPS, type WitnessSlipPlan, playWitnessSlip } from './server/witness-slips.ts'
 
 const USUAL = { count: 2, role: 'leader', isAlone: false, freezes: false, roundTripMs: 50, idleMs: 3000 } as const
 

@@ -2,11 +2,11 @@
 //
 // Runs: computing
 import assert from 'node:assert/strict'
-import { RateLimited, type WitnessStore } from '#src/env/index.js'
-import { WITNESS } from './server/bucket.js'
-import { KV } from './server/client.js'
-import type { Machine } from './server/machine.js'
-import { type Stage, playAll, putOf } from './server/stage.js'
+import { RateLimited, type WitnessStore } from '#src/env/index.ts'
+import { WITNESS } from './server/bucket.ts'
+import { KV } from './server/client.ts'
+import type { Machine } from './server/machine.ts'
+import { type Stage, playAll, putOf } from './server/stage.ts'
 
 const isProtected = (machine: Machine): boolean => machine.isServing && machine.witness?.state === 'protected'
 

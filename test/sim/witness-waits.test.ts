@@ -2,12 +2,12 @@
 //
 // Runs: computing
 import assert from 'node:assert/strict'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { WITNESS } from './server/bucket.js'
-import { KV, LEASE } from './server/client.js'
-import type { Machine } from './server/machine.js'
-import { restoreMember, saveSnapshot } from './server/slips.js'
-import { type Stage, playAll, putOf } from './server/stage.js'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { WITNESS } from './server/bucket.ts'
+import { KV, LEASE } from './server/client.ts'
+import type { Machine } from './server/machine.ts'
+import { restoreMember, saveSnapshot } from './server/slips.ts'
+import { type Stage, playAll, putOf } from './server/stage.ts'
 
 const sleep = (stage: Stage, ms: number) => stage.world.timeline.sleep(ms)
 

@@ -2,16 +2,16 @@
 //
 // Runs: computing
 import assert from 'node:assert/strict'
-import type { MemberId } from '#src/base/index.js'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { type WitnessStore, silentLogger } from '#src/env/index.js'
-import { openWal } from '#src/storage/index.js'
-import { WITNESS } from './server/bucket.js'
-import { CLUSTER, KV, MAINTENANCE } from './server/client.js'
-import { DATA_DIR, USUAL_WAL_DIR } from './server/disks.js'
-import type { Machine } from './server/machine.js'
-import { restoreMember, saveSnapshot } from './server/slips.js'
-import { type Script, type Stage, playAll, putOf } from './server/stage.js'
+import type { MemberId } from '#src/base/index.ts'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { type WitnessStore, silentLogger } from '#src/env/index.ts'
+import { openWal } from '#src/storage/index.ts'
+import { WITNESS } from './server/bucket.ts'
+import { CLUSTER, KV, MAINTENANCE } from './server/client.ts'
+import { DATA_DIR, USUAL_WAL_DIR } from './server/disks.ts'
+import type { Machine } from './server/machine.ts'
+import { restoreMember, saveSnapshot } from './server/slips.ts'
+import { type Script, type Stage, playAll, putOf } from './server/stage.ts'
 
 interface Pair {
   readonly leader: Machine

@@ -1,7 +1,7 @@
 // Reads the audit file of a server, without the product's reader.
 import { readFileSync } from 'node:fs'
-import type { AuditLine } from '#src/telemetry/audit/index.js'
-import { waitFor } from './wait.js'
+import type { AuditLine } from '#src/telemetry/audit/index.ts'
+import { waitFor } from './wait.ts'
 
 /**
  * Parses all complete lines.

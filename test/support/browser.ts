@@ -3,8 +3,8 @@ import { execFileSync } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Browser as Chromium, type CDPSession, type Page, launch } from 'puppeteer-core'
-import { missing, mustFindTool } from './repository.js'
-import { waitFor } from './wait.js'
+import { missing, mustFindTool } from './repository.ts'
+import { waitFor } from './wait.ts'
 
 export const missingBrowser = missing('chromium')
 

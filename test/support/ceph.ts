@@ -2,11 +2,11 @@
 import { randomUUID } from 'node:crypto'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Child } from './child.js'
-import { freePort } from './ports.js'
-import { mustFindTool } from './repository.js'
-import { waitFor } from './wait.js'
-import type { Workbench } from './workbench.js'
+import type { Child } from './child.ts'
+import { freePort } from './ports.ts'
+import { mustFindTool } from './repository.ts'
+import { waitFor } from './wait.ts'
+import type { Workbench } from './workbench.ts'
 
 /** Ceph creates its pools one after the other, and each takes seconds. */
 const STEP_MS = 300_000

@@ -1,7 +1,7 @@
 // One child process: started, observed, and ended by its process id.
 import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process'
 import { createWriteStream, existsSync } from 'node:fs'
-import { LogCheck } from './log-check.js'
+import { LogCheck } from './log-check.ts'
 
 /** Maximum output kept per stream; older output is dropped. */
 const OUTPUT_MAX_BYTES = 4 * 1024 * 1024

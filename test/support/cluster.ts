@@ -2,12 +2,12 @@
 // and restarted, also as the other program. Members are named m1, m2 ... in order of creation.
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { Child, type ChildOptions, type Exit } from './child.js'
-import { GrpcClient, type GrpcClientOptions } from './grpc-client.js'
-import type { HashKVResponse, StatusResponse } from './messages.js'
-import { freePort } from './ports.js'
-import { READY_INTERVAL_MS, READY_LINE, serverCommand, type ServerKind } from './server.js'
-import { HANG_MS, waitFor } from './wait.js'
+import { Child, type ChildOptions, type Exit } from './child.ts'
+import { GrpcClient, type GrpcClientOptions } from './grpc-client.ts'
+import type { HashKVResponse, StatusResponse } from './messages.ts'
+import { freePort } from './ports.ts'
+import { READY_INTERVAL_MS, READY_LINE, serverCommand, type ServerKind } from './server.ts'
+import { HANG_MS, waitFor } from './wait.ts'
 
 const START_ATTEMPTS = 3
 const STATUS_TIMEOUT_MS = 1_000

@@ -4,8 +4,8 @@
 import { existsSync, readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { slashed } from '#support/host/platform.js'
-import { repositoryRoot } from './repository.js'
+import { slashed } from '#support/host/platform.ts'
+import { repositoryRoot } from './repository.ts'
 
 const read = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8')
 const filesBelow = (directory: string): string[] =>

@@ -5,16 +5,16 @@ import { dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { buildSync } from 'esbuild'
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { repositoryRoot } from './repository.js'
-import { Workbench } from './workbench.js'
+import { matches } from '#support/match.ts'
+import { repositoryRoot } from './repository.ts'
+import { Workbench } from './workbench.ts'
 
 const { positionsOf } = (await import(pathToFileURL(join(repositoryRoot, 'scripts/bundle/positions.mjs')).href)) as {
   positionsOf(map: string): Buffer
 }
 
 const SAMPLE = `// A comment with letters of two bytes: ${'é'.repeat(80)}
-import { one } from './one.js'
+import { one } from './one.ts'
 
 export interface Unused {
   readonly text: string
@@ -48,7 +48,7 @@ const args = process.argv.slice(2)
 const env = { XDG_CACHE_HOME: process.cwd() }
 for (const [how, n] of args.map((arg) => arg.split('='))) {
   if (how === 'fail') process.exitCode = 3
-  if (how === 'dist') (await import('../dist/sample.js')).sign(Number(n))
+  if (how === 'source') (await import('../src/sample.ts')).sign(Number(n))
   if (how === 'module') spawnSync(process.execPath, ['run.js', 'module', n], { env })
   if (how.startsWith('SIG')) {
     const child = spawn(process.execPath, ['run.js', 'script', n, 'stay'], { env })
@@ -59,7 +59,7 @@ for (const [how, n] of args.map((arg) => arg.split('='))) {
 }`
 
 const RUN = `import { resolve } from 'node:path'
-import { loadServer } from ${JSON.stringify(pathToFileURL(join(repositoryRoot, 'dist/tools/launch/cached-script.js')))}
+import { loadServer } from ${JSON.stringify(pathToFileURL(join(repositoryRoot, 'src/tools/launch/cached-script.ts')))}
 const [kind, n, stay] = process.argv.slice(2)
 const { sign } = kind === 'module' ? await import('./bundle/module.js') : loadServer(resolve('bundle/script.cjs'))
 process.once('SIGTERM', () => process.kill(process.pid, 'SIGTERM'))
@@ -75,10 +75,8 @@ const write = (name: string, contents: string | Buffer): void => {
 t.before(() => {
   cpSync(join(repositoryRoot, 'scripts'), join(root, 'scripts'), { recursive: true })
   symlinkSync(join(repositoryRoot, 'node_modules'), join(root, 'node_modules'))
-  const compilerOptions = { target: 'es2023', module: 'nodenext', sourceMap: true, noCheck: true, types: [] }
   for (const [name, text] of Object.entries({
     'package.json': '{ "type": "module" }',
-    'tsconfig.json': JSON.stringify({ compilerOptions: { ...compilerOptions, rootDir: 'src', outDir: 'dist' } }),
     'scripts/test.mjs': TESTS,
     'run.js': RUN,
     'src/sample.ts': SAMPLE,
@@ -88,7 +86,6 @@ t.before(() => {
     'src/four.test.ts': 'export const four = 4\n',
   }))
     write(name, text)
-  execFileSync(process.execPath, ['node_modules/typescript-native/bin/tsc'], { cwd: root })
   for (const [name, format] of [
     ['module.js', 'esm'],
     ['script.cjs', 'cjs'],
@@ -116,8 +113,8 @@ const coverage = (...args: string[]) => {
   return { status, stdout, gaps: /src\/sample\.ts: (.*)/.exec(stdout)?.[1] ?? stdout + stderr }
 }
 
-t.test('reports the lines of dist/ that did not run, the files that were not loaded, and a total', async (t) => {
-  const { status, stdout, gaps } = coverage('dist=2')
+t.test('reports the lines of src/ that did not run, the files that were not loaded, and a total', async (t) => {
+  const { status, stdout, gaps } = coverage('source=2')
   t.same([status, gaps], [0, '10-13, 16, 25'])
   t.match(
     stdout,
@@ -141,8 +138,8 @@ t.test('measures a child that raises its stop signal again, as a server does', a
 })
 
 t.test('adds up processes and runs, and forgets the lines of a file that has changed', async (t) => {
-  matches(t, coverage('dist=1', 'module=-1', 'fail'), { status: 3, gaps: /^18, 25$/ })
-  t.equal(coverage('--add', 'dist=2').gaps, '25')
+  matches(t, coverage('source=1', 'module=-1', 'fail'), { status: 3, gaps: /^18, 25$/ })
+  t.equal(coverage('--add', 'source=2').gaps, '25')
   appendFileSync(join(root, 'src/sample.ts'), '\n')
   t.match(coverage('--add').stdout, /no test loaded:\n +9 {2}src\/sample\.ts\n/)
 })

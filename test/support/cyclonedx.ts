@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Ajv } from 'ajv'
-import { repositoryRoot } from './repository.js'
+import { repositoryRoot } from './repository.ts'
 
 /** The package is installed only for these files. */
 const SCHEMAS = join(repositoryRoot, 'node_modules/@cyclonedx/cyclonedx-library/res/schema')

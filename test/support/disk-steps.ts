@@ -1,11 +1,11 @@
 // Runs the first steps of a start, those on the data directory alone, with stores that are not in its file system.
-import { EMPTY_BYTES, equalBytes } from '#src/base/index.js'
-import { type BackendDirectories, type FileSystem, type StoreDirectory, silentLogger } from '#src/env/index.js'
-import type { EtcdDirectory } from '#src/server/import/index.js'
-import { type DiskParts, runDiskStep } from '#src/server/bootstrap/disk-steps.js'
-import { type DiskStep, type StartSettings, nextStep } from '#src/server/bootstrap/plan.js'
-import { surveyDirectory } from '#src/server/bootstrap/survey.js'
-import { NO_ROW_TOTALS, type LeafRow } from '#src/storage/index.js'
+import { EMPTY_BYTES, equalBytes } from '#src/base/index.ts'
+import { type BackendDirectories, type FileSystem, type StoreDirectory, silentLogger } from '#src/env/index.ts'
+import type { EtcdDirectory } from '#src/server/import/index.ts'
+import { type DiskParts, runDiskStep } from '#src/server/bootstrap/disk-steps.ts'
+import { type DiskStep, type StartSettings, nextStep } from '#src/server/bootstrap/plan.ts'
+import { surveyDirectory } from '#src/server/bootstrap/survey.ts'
+import { NO_ROW_TOTALS, type LeafRow } from '#src/storage/index.ts'
 
 /** Resolves when the data could be opened or a cluster bootstrapped. Rejects with a refusal. */
 export async function runDiskSteps(

@@ -1,7 +1,7 @@
 // For tests of real clusters that must stay right when a starved machine causes an election.
 import { status } from '@grpc/grpc-js'
-import type { Cluster, ClusterMember } from './cluster.js'
-import { waitFor } from './wait.js'
+import type { Cluster, ClusterMember } from './cluster.ts'
+import { waitFor } from './wait.ts'
 
 const ATTEMPTS = 5
 /** etcd never answers a proposal that a former leader has dropped. */

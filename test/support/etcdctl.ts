@@ -1,7 +1,7 @@
 // Real etcdctl: runs one command, or a session that is controlled line by line.
-import { Child, cleanEnvironment } from './child.js'
-import { mustFindTool } from './repository.js'
-import { HANG_MS, waitFor, delay } from './wait.js'
+import { Child, cleanEnvironment } from './child.ts'
+import { mustFindTool } from './repository.ts'
+import { HANG_MS, waitFor, delay } from './wait.ts'
 
 export type EtcdctlVersion = '3.4' | '3.5' | '3.7'
 

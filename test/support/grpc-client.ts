@@ -3,8 +3,8 @@
 import { Client, credentials, Metadata, status, type ClientDuplexStream, type ServiceError } from '@grpc/grpc-js'
 import { loadSync, type MethodDefinition, type ServiceDefinition } from '@grpc/proto-loader'
 import { join } from 'node:path'
-import { repositoryRoot } from './repository.js'
-import { HANG_MS } from './wait.js'
+import { repositoryRoot } from './repository.ts'
+import { HANG_MS } from './wait.ts'
 
 const protoRoot = join(repositoryRoot, 'proto')
 const MESSAGE_MAX_BYTES = 2 ** 31 - 1

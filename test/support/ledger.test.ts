@@ -1,7 +1,7 @@
 // Runs: quick
 import t from 'tap'
-import { Ledger, type Pair } from './ledger.js'
-import { Workbench } from './workbench.js'
+import { Ledger, type Pair } from './ledger.ts'
+import { Workbench } from './workbench.ts'
 
 t.test('finds a deleted put, a changed value and a changed revision on a real member', async (t) => {
   const member = (await new Workbench(t).startCluster({ kind: 'quorate', size: 1 })).members[0]!

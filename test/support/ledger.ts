@@ -1,8 +1,8 @@
 // Checks that no acknowledged write is lost. A server that acknowledges a write names its revision; from then on the
 // store must hold that write at that revision. A write without a response may or may not be there.
-import type { ClusterMember } from './cluster.js'
-import type { PutResponse, RangeResponse } from './messages.js'
-import { HANG_MS, delay, waitFor } from './wait.js'
+import type { ClusterMember } from './cluster.ts'
+import type { PutResponse, RangeResponse } from './messages.ts'
+import { HANG_MS, delay, waitFor } from './wait.ts'
 
 const PAUSE_AFTER_FAILURE_MS = 10
 

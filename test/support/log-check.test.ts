@@ -2,10 +2,10 @@ import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { LogCheck, expectOutput } from './log-check.js'
-import { PACKAGE, PROGRAM } from './program.js'
-import { Workbench } from './workbench.js'
+import { matches } from '#support/match.ts'
+import { LogCheck, expectOutput } from './log-check.ts'
+import { PACKAGE, PROGRAM } from './program.ts'
+import { Workbench } from './workbench.ts'
 
 const MEMBER = ['nohup', ...PROGRAM, '--name=a', '--data-dir', 'a']
 const record = (msg: string): string => JSON.stringify({ level: 'warn', ts: '2026-01-01T00:00:00Z', msg })
@@ -39,11 +39,11 @@ t.test('accepts both formats, refused flags, other programs and expected lines',
 })
 
 t.test('a test file that only starts a member fails on its warning', async (t) => {
-  const file = join(new Workbench(t).directory(), 'a.test.js')
+  const file = join(new Workbench(t).directory(), 'a.test.ts')
   const command = [PACKAGE[0], '--import=data:text/javascript,process.emitWarning("planted")', PACKAGE[1]]
   writeFileSync(
     file,
-    `import(${JSON.stringify(new URL('workbench.js', import.meta.url))}).then(async ({ Workbench }) => {
+    `import(${JSON.stringify(new URL('workbench.ts', import.meta.url))}).then(async ({ Workbench }) => {
       const workbench = new Workbench()
       await workbench.start('quorate', ${JSON.stringify({ command })})
       await workbench.close()

@@ -1,6 +1,6 @@
 // Fails the test file when a member of the current build prints a warning of the runtime, a contained exception, or a
 // line that is not in the log's format. Every `Child` passes its output here, so no test has to ask for it.
-import { PACKAGE, PROGRAM } from './program.js'
+import { PACKAGE, PROGRAM } from './program.ts'
 
 /** Faults that are shown for one process. */
 const SHOWN_MAX = 10
@@ -79,7 +79,7 @@ function isJsonRecord(line: string): boolean {
 /** Prints a failed test point. An exception could be swallowed by a test that expects its member to fail. */
 function failTestFile(line: string): void {
   // Benchmarks start members with V8's traces.
-  if (!process.argv[1]?.endsWith('.test.js')) return
+  if (!process.argv[1]?.endsWith('.test.ts')) return
   console.error(
     `\nnot ok - a member printed a runtime warning, an exception, or a line that is no log record: ${line.slice(0, 2000)}`,
   )

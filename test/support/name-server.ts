@@ -1,7 +1,7 @@
 // The process that keeps a network namespace open: serves the zone in a JSON file on port 53 until it is ended. The
 // file may change meanwhile.
 import { readFileSync } from 'node:fs'
-import { TestNameServer, type Zone } from '#support/host/dns.js'
+import { TestNameServer, type Zone } from '#support/host/dns.ts'
 
 const read = (): Zone => JSON.parse(readFileSync(process.argv[2]!, 'utf8')) as Zone
 

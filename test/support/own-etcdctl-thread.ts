@@ -4,7 +4,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import { Writable } from 'node:stream'
 import tty from 'node:tty'
 import { parentPort, workerData } from 'node:worker_threads'
-import type { Invocation } from './own-etcdctl.js'
+import type { Invocation } from './own-etcdctl.ts'
 
 process.argv[1] = workerData as string
 process.setMaxListeners(0)
@@ -25,7 +25,7 @@ Object.assign(fs, {
 })
 syncBuiltinESMExports()
 
-const { runCommand } = await import('#src/tools/cli/index.js')
+const { runCommand } = await import('#src/tools/cli/index.ts')
 
 const replace = (name: string, value: unknown): unknown =>
   Object.defineProperty(process, name, { value, configurable: true })

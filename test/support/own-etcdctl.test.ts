@@ -1,6 +1,6 @@
 // The thread that runs commands for other tests.
 import t from 'tap'
-import { ProgramThread } from './own-etcdctl.js'
+import { ProgramThread } from './own-etcdctl.ts'
 
 t.test('a thread outlasts a test process that stalls just after sending its first command', async (t) => {
   const thread = new ProgramThread('quorate')

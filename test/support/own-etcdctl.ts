@@ -3,10 +3,10 @@ import { once } from 'node:events'
 import { symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { Worker } from 'node:worker_threads'
-import { cleanEnvironment } from './child.js'
-import type { CommandResult } from './etcdctl.js'
-import { repositoryRoot } from './repository.js'
-import type { Workbench } from './workbench.js'
+import { cleanEnvironment } from './child.ts'
+import type { CommandResult } from './etcdctl.ts'
+import { repositoryRoot } from './repository.ts'
+import type { Workbench } from './workbench.ts'
 
 export interface Invocation {
   readonly args: readonly string[]
@@ -30,7 +30,7 @@ export class ProgramThread {
   constructor(name: string) {
     // Node.js would otherwise ask the thread's own streams for output, and crash it if a command has replaced them.
     const options = { workerData: name, env: cleanEnvironment(), stdout: true, stderr: true }
-    this.#worker = new Worker(new URL('own-etcdctl-thread.js', import.meta.url), options)
+    this.#worker = new Worker(new URL('own-etcdctl-thread.ts', import.meta.url), options)
     // Only a running command keeps the process alive.
     this.#worker.unref()
   }

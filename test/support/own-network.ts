@@ -3,10 +3,10 @@
 import { spawnSync } from 'node:child_process'
 import { renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Zone } from '#support/host/dns.js'
-import type { Child } from './child.js'
-import { waitFor } from './wait.js'
-import type { Workbench } from './workbench.js'
+import type { Zone } from '#support/host/dns.ts'
+import type { Child } from './child.ts'
+import { waitFor } from './wait.ts'
+import type { Workbench } from './workbench.ts'
 
 /**
  * Runs in the new namespaces; `/run` has the sockets of other resolvers (nscd, systemd-resolved). `$0` is resolv.conf.
@@ -48,7 +48,7 @@ export class OwnNetwork {
     if (hosts !== undefined) writeFileSync(join(directory, 'resolv.conf.hosts'), hosts)
     const zonePath = join(directory, 'zone.json')
     writeFileSync(zonePath, JSON.stringify(zone))
-    const server = [process.execPath, join(import.meta.dirname, 'name-server.js'), zonePath]
+    const server = [process.execPath, join(import.meta.dirname, 'name-server.ts'), zonePath]
     const args = ['-n', '-m', 'sh', '-c', SETUP, join(directory, 'resolv.conf'), ...server]
     const holder = workbench.spawn('unshare', args)
     await waitFor('the name server', () => holder.stdout.includes('ready') || !holder.running, {

@@ -1,7 +1,7 @@
 // The current build as a command: the executable that scripts/test.mjs names in TEST_EXECUTABLE, or the npm package.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { repositoryRoot } from './repository.js'
+import { repositoryRoot } from './repository.ts'
 
 export type Command = readonly [string, ...string[]]
 

@@ -1,7 +1,7 @@
 // An HTTP proxy on this machine. Whatever host a client names, it leads to 127.0.0.1.
 import { createServer, request, type IncomingMessage } from 'node:http'
 import { connect, type AddressInfo, type Socket } from 'node:net'
-import type { Workbench } from './workbench.js'
+import type { Workbench } from './workbench.ts'
 
 export class HttpProxy {
   /** Method and target of each request. */

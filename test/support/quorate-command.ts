@@ -1,9 +1,9 @@
 // Runs a quorate command that exits by itself.
-import { cleanEnvironment } from './child.js'
-import type { CommandResult } from './etcdctl.js'
-import { ProgramThread } from './own-etcdctl.js'
-import type { Workbench } from './workbench.js'
-import { PROGRAM } from './program.js'
+import { cleanEnvironment } from './child.ts'
+import type { CommandResult } from './etcdctl.ts'
+import { ProgramThread } from './own-etcdctl.ts'
+import type { Workbench } from './workbench.ts'
+import { PROGRAM } from './program.ts'
 
 /** `env` is added to an environment without variables of etcd's tools. */
 export const quorateCommand = async (

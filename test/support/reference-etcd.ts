@@ -1,9 +1,9 @@
 // Runs real etcd on a given data directory, for tests of files that both read and write.
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
-import { freePort } from './ports.js'
-import { missing, mustFindTool } from './repository.js'
-import { Server } from './server.js'
+import { freePort } from './ports.ts'
+import { missing, mustFindTool } from './repository.ts'
+import { Server } from './server.ts'
 
 const run = promisify(execFile)
 

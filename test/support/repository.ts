@@ -1,8 +1,8 @@
-// Paths of the repository's root (compiled tests are in dist-test/test/<suite>/) and of the reference tools.
+// Paths of the repository's root and of the reference tools.
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 
-export const repositoryRoot = join(import.meta.dirname, '../../..')
+export const repositoryRoot = join(import.meta.dirname, '../..')
 
 interface Tools {
   findTool(name: string, version?: string): string | undefined

@@ -1,13 +1,13 @@
 // Tests the runner: a broken file fails with its reason, and does not affect other files.
 //
-// Runs: nightly
+// Runs: release
 import { symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { repositoryRoot } from './repository.js'
-import { Workbench } from './workbench.js'
+import { matches } from '#support/match.ts'
+import { repositoryRoot } from './repository.ts'
+import { Workbench } from './workbench.ts'
 
 interface Result {
   readonly counts: { readonly passed: number; readonly failed: number; readonly skipped: number }
@@ -52,7 +52,7 @@ const FILES: Record<string, [lines: string, passed: number, failed: number, expe
     /thrown in a test: Error: stray/,
   ],
   'that fails in compiled code': [
-    `import { within } from '${new URL('wait.js', import.meta.url).href}'\nt.test('waits', () => within('it', 1, new Promise(() => {})))`,
+    `import { within } from '${new URL('wait.ts', import.meta.url).href}'\nt.test('waits', () => within('it', 1, new Promise(() => {})))`,
     0,
     1,
     /test.support.wait\.ts:\d+:\d+/,

@@ -1,7 +1,7 @@
 // A cluster whose clients and members authenticate with certificates.
-import type { CertificateLab } from '#support/net/tls/certificates.js'
-import type { Cluster } from './cluster.js'
-import type { ClusterStartOptions, Workbench } from './workbench.js'
+import type { CertificateLab } from '#support/net/tls/certificates.ts'
+import type { Cluster } from './cluster.ts'
+import type { ClusterStartOptions, Workbench } from './workbench.ts'
 
 /** Writes `ca.crt`, `client.crt` and `client.key` for clients to the laboratory. */
 export const startSecureCluster = (

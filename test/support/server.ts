@@ -1,10 +1,10 @@
 // One server under test: real etcd, or quorate, started with the same flags.
 import { readFileSync } from 'node:fs'
-import { Child, type Exit } from './child.js'
-import { freePort } from './ports.js'
-import { mustFindTool } from './repository.js'
-import { waitFor } from './wait.js'
-import { type Command, programWith } from './program.js'
+import { Child, type Exit } from './child.ts'
+import { freePort } from './ports.ts'
+import { mustFindTool } from './repository.ts'
+import { waitFor } from './wait.ts'
+import { type Command, programWith } from './program.ts'
 
 export type ServerKind = 'reference' | 'quorate'
 

@@ -1,6 +1,6 @@
 // A backend in memory whose writes take time. A crash keeps or loses the batch in progress as a whole; earlier ones
 // stay.
-import type { Backend, BackendRow, BackendSlice, BackendView, Bucket, Clock, Random } from '#src/env/index.js'
+import type { Backend, BackendRow, BackendSlice, BackendView, Bucket, Clock, Random } from '#src/env/index.ts'
 
 const ROWS_PER_SLICE = 5
 

@@ -1,9 +1,9 @@
 // Replaces LevelDB on a simulated disk. A file in the store's directory names each catalogue, so that it follows
 // renames. Each batch is a durable write that takes space until the next `sync`.
-import type { Backend } from '#src/env/index.js'
-import { MemoryBackend } from '#support/core/mvcc.js'
-import { writeTextAtomically } from '#src/storage/index.js'
-import type { SimFileSystem } from './sim-file-system.js'
+import type { Backend } from '#src/env/index.ts'
+import { MemoryBackend } from '#support/core/mvcc.ts'
+import { writeTextAtomically } from '#src/storage/index.ts'
+import type { SimFileSystem } from './sim-file-system.ts'
 
 export function simCatalogues(
   fs: SimFileSystem,

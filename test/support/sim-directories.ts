@@ -1,8 +1,8 @@
 // The two directories of a store, in memory. Creating, filling and removing them are operations of the simulated disk,
 // so that a crash can happen at each; the result of a finished write is durable (test/support/sim-backend.ts).
-import type { Backend, BackendDirectories, BackendRow, Clock, Random, StoreDirectory } from '#src/env/index.js'
-import { SimBackend } from './sim-backend.js'
-import type { SimFileSystem } from './sim-file-system.js'
+import type { Backend, BackendDirectories, BackendRow, Clock, Random, StoreDirectory } from '#src/env/index.ts'
+import { SimBackend } from './sim-backend.ts'
+import type { SimFileSystem } from './sim-file-system.ts'
 
 export interface SimDirectoriesOptions {
   readonly clock: Clock

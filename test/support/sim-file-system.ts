@@ -13,8 +13,8 @@
 // With `capacityBytes`, written blocks take space and holes do not. A write that does not fit writes its first blocks,
 // and fails with ENOSPC.
 
-import { FileLocked, type FileHandle, type FileLock, type FileSystem, type Random } from '#src/env/index.js'
-import type { Directories } from '#src/host/index.js'
+import { FileLocked, type FileHandle, type FileLock, type FileSystem, type Random } from '#src/env/index.ts'
+import type { Directories } from '#src/host/index.ts'
 
 export class SimCrashed extends Error {
   override readonly name = 'SimCrashed'

@@ -1,9 +1,9 @@
 // The real file system and LevelDB under a simulated clock. Calls wait in a queue, which the test runs between two turns,
 // one call at a time. So real time decides nothing, and a seed repeats its run.
 import { setImmediate as promises } from 'node:timers/promises'
-import type { Backend, FileSystem } from '#src/env/index.js'
-import { nodeFileSystem } from '#src/host/index.js'
-import { LevelBackend } from '#src/storage/leveldb/index.js'
+import type { Backend, FileSystem } from '#src/env/index.ts'
+import { nodeFileSystem } from '#src/host/index.ts'
+import { LevelBackend } from '#src/storage/leveldb/index.ts'
 
 const BLOCKING_CALLS = new Set<string | symbol>(['readNow', 'touchNow', 'get'])
 /** Calls that return at once, with an object whose calls wait. */

@@ -1,11 +1,11 @@
 import t from 'tap'
-import { matches, throws } from '#support/match.js'
-import { GrpcClient } from './grpc-client.js'
-import type { RangeResponse } from './messages.js'
-import { freePort } from './ports.js'
-import { missing } from './repository.js'
-import { Workbench } from './workbench.js'
-import { etcdctl, EtcdctlSession } from './etcdctl.js'
+import { matches, throws } from '#support/match.ts'
+import { GrpcClient } from './grpc-client.ts'
+import type { RangeResponse } from './messages.ts'
+import { freePort } from './ports.ts'
+import { missing } from './repository.ts'
+import { Workbench } from './workbench.ts'
+import { etcdctl, EtcdctlSession } from './etcdctl.ts'
 
 t.test('free ports are below the ephemeral range, and each is returned once', async (t) => {
   const ports = await Promise.all(Array.from({ length: 400 }, () => freePort()))

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { repositoryRoot } from './repository.js'
+import { repositoryRoot } from './repository.ts'
 
 interface Results {
   readonly passed: number

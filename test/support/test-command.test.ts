@@ -1,16 +1,16 @@
 // Runs the test commands on sample files in a copy of scripts/, and checks the verdicts and seeds of the gate and the search.
 import { execFileSync, spawnSync } from 'node:child_process'
-import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { appendFileSync, cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { getPriority } from 'node:os'
 import { dirname, join } from 'node:path'
 import t from 'tap'
-import { containing, matches } from '#support/match.js'
-import { missing, repositoryRoot } from './repository.js'
-import { Workbench } from './workbench.js'
+import { containing, matches } from '#support/match.ts'
+import { missing, repositoryRoot } from './repository.ts'
+import { Workbench } from './workbench.ts'
 
 const workbench = new Workbench(t)
 const urlOf = (path: string): string => JSON.stringify(new URL(path, import.meta.url).href)
-const ENV = { PATH: process.env['PATH'] }
+const ENV = { PATH: process.env['PATH'], NODE_COMPILE_CACHE: process.env['NODE_COMPILE_CACHE'] }
 
 /** Bodies of a test. Without tap, which takes a second to load, they print their own results. */
 const PASSES = "console.log('ok 1 - fine')"
@@ -21,7 +21,7 @@ const withTap = (body: string): string => `(await import('tap')).default.test('s
 /** Opening comments of the sample files. */
 const DECLARED: Readonly<Record<string, string>> = {
   'integration/smoke/a': '// Runs: quick',
-  'ecosystem/containers/d': '// Runs: long, nightly',
+  'ecosystem/containers/d': '// Runs: long, release',
   'compat/http2/c': '// Needs: h2spec',
   'docs/links': '// Reads src/raft/named.ts\n// Runs: quick',
   'docs/backup': '// Follows docs/backup.md',
@@ -29,30 +29,28 @@ const DECLARED: Readonly<Record<string, string>> = {
   'sim/throws': '// Runs: computing',
   'sim/rejects': '// Runs: computing',
   'crash/measures': '// Runs: alone',
-  'crash/misspelt': '// Runs: nigthly',
+  'crash/misspelt': '// Runs: relaese',
 }
 
 /** Runs a command on files with these bodies. Each run of a file records its seed. `edited` is an uncommitted file. */
-const run = (files: Record<string, string>, env = {}, command = ['test.mjs', '.test.js'], edited?: string) => {
+const run = (files: Record<string, string>, env = {}, command = ['test.mjs', '.test.ts'], edited?: string) => {
   const root = workbench.directory()
   cpSync(join(repositoryRoot, 'scripts'), join(root, 'scripts'), { recursive: true })
-  for (const name of ['build', 'test/executable']) writeFileSync(join(root, `scripts/${name}.mjs`), '')
+  for (const name of ['types', 'bundle', 'test/executable']) writeFileSync(join(root, `scripts/${name}.mjs`), '')
   writeFileSync(join(root, 'package.json'), '{ "type": "module" }')
-  mkdirSync(join(root, 'dist-test/test/support/unit'), { recursive: true })
-  writeFileSync(join(root, 'dist-test/test/support/unit/poison.js'), '')
+  mkdirSync(join(root, 'test/support/unit'), { recursive: true })
+  writeFileSync(join(root, 'test/support/unit/poison.ts'), '')
   symlinkSync(join(repositoryRoot, 'node_modules'), join(root, 'node_modules'))
-  const pathOf = (name: string): string =>
-    join(root, `${name.startsWith('dist/') ? '' : 'dist-test/test/'}${name}.test.js`)
+  const pathOf = (name: string): string => join(root, `${name.startsWith('src/') ? '' : 'test/'}${name}.test.ts`)
   for (const [name, body] of Object.entries(files)) {
     const record = JSON.stringify(`${pathOf(name)}.runs`)
-    const source = join(root, `${name.startsWith('dist/') ? name.replace('dist', 'src') : `test/${name}`}.test.ts`)
-    for (const path of [source, pathOf(name)]) mkdirSync(dirname(path), { recursive: true })
-    writeFileSync(source, DECLARED[name] ?? '')
+    mkdirSync(dirname(pathOf(name)), { recursive: true })
     writeFileSync(
       pathOf(name),
-      `import { appendFileSync } from 'node:fs'
-      import { runSeed } from ${urlOf('unit/base.js')}
-      import * as wait from ${urlOf('wait.js')}
+      `${DECLARED[name] ?? ''}
+      import { appendFileSync } from 'node:fs'
+      import { runSeed } from ${urlOf('unit/base.ts')}
+      import * as wait from ${urlOf('wait.ts')}
       appendFileSync(${record}, runSeed() + ' ')
       ${body}`,
     )
@@ -63,7 +61,7 @@ const run = (files: Record<string, string>, env = {}, command = ['test.mjs', '.t
     for (const line of ['init -q -b main', 'add .', '-c user.name=a -c user.email=a@localhost commit -qm a'])
       execFileSync('git', line.split(' '), options)
     mkdirSync(dirname(join(root, edited)), { recursive: true })
-    writeFileSync(join(root, edited), '// edited')
+    appendFileSync(join(root, edited), '\n// edited')
   }
   const { status, stdout, stderr } = spawnSync(
     process.execPath,
@@ -81,7 +79,7 @@ const run = (files: Record<string, string>, env = {}, command = ['test.mjs', '.t
 
 t.test('each file runs once with the fixed seed, and every failure counts', async (t) => {
   const failing = {
-    'dist/core/raft/log': withTap("await wait.within('commit', 1, new Promise(() => {}))"),
+    'src/core/raft/log': withTap("await wait.within('commit', 1, new Promise(() => {}))"),
     'integration/server/wrong': FAILS,
     'integration/server/late': TIMES_OUT,
     'sim/killed': 'process.exit(3)',
@@ -90,29 +88,29 @@ t.test('each file runs once with the fixed seed, and every failure counts', asyn
   t.same([status, lines.at(-1)], [1, '1 passed, 4 failed'], stdout)
   for (const name of Object.keys(failing)) {
     t.same(seedsOf(name), ['1'], name)
-    t.match(stdout, new RegExp(`^failed: node scripts/test.mjs \\S*${name}.test.js$`, 'm'))
+    t.match(stdout, new RegExp(`^failed: node scripts/test.mjs \\S*${name}.test.ts$`, 'm'))
   }
   for (const suite of ['unit', 'integration/server', 'sim']) t.match(stdout, new RegExp(`^ +\\d\\.\\d  ${suite}$`, 'm'))
 })
 
 t.test('the gate starts the executable, and the quick tests the package', async (t) => {
-  const body = `console.log('# note: ' + (await import(${urlOf('program.js')})).PROGRAM.at(-1)); ${PASSES}`
+  const body = `console.log('# note: ' + (await import(${urlOf('program.ts')})).PROGRAM.at(-1)); ${PASSES}`
   const outputOf = (...flags: string[]) =>
-    run({ 'integration/smoke/a': body }, {}, ['test.mjs', ...flags, '.js']).stdout
+    run({ 'integration/smoke/a': body }, {}, ['test.mjs', ...flags, '.ts']).stdout
   if (process.platform === 'linux') t.match(outputOf('--gate'), /note: .*executable.quorate$/m)
   for (const flag of ['--quick', '--package']) t.match(outputOf(flag), /note: .*quorate\.js$/m)
 })
 
 t.test('only files that only compute get the flags for that', async (t) => {
   const body = `console.log('# note: ' + process.execArgv); ${PASSES}`
-  const { stdout } = run({ 'sim/fine': body, 'crash/b': body }, {}, ['test.mjs', '.js'])
+  const { stdout } = run({ 'sim/fine': body, 'crash/b': body }, {}, ['test.mjs', '.ts'])
   t.same(stdout.match(/\w+(?=\.test.*\n.*note: .*--initial-old-space-size)/g), ['fine'])
 })
 
 t.test('SEED chooses other seeds, and is part of the command that replays a failure', async (t) => {
   const { stdout, seedsOf } = run({ 'sim/a': FAILS }, { SEED: '77' })
   t.same(seedsOf('sim/a'), ['77'])
-  t.match(stdout, containing('failed: SEED=77 node scripts/test.mjs dist-test/test/sim/a.test.js\n'))
+  t.match(stdout, containing('failed: SEED=77 node scripts/test.mjs test/sim/a.test.ts\n'))
 })
 
 t.test(
@@ -125,14 +123,14 @@ t.test(
       return names.map((name) => seedsOf(name).length)
     }
     t.same(runsWith('--quick'), [1, 0, 0, 0])
-    t.same(runsWith('--gate', '--without=quick', '.test.js'), [0, 1, 0, 0])
+    t.same(runsWith('--gate', '--without=quick', '.test.ts'), [0, 1, 0, 0])
   },
 )
 
 t.test('a changed or named file selects its nearest tests', { skip: missing('git') }, async (t) => {
   const names = [
-    'dist/raft/log',
-    'dist/lease/a',
+    'src/raft/log',
+    'src/lease/a',
     'docs/links',
     'docs/backup',
     'integration/smoke/a',
@@ -140,12 +138,12 @@ t.test('a changed or named file selects its nearest tests', { skip: missing('git
   ]
   const files = Object.fromEntries(names.map((name) => [name, PASSES]))
   for (const [argument, edited, nearest, wider] of [
-    ['--changed', 'src/raft/node.ts', 'dist/raft/log', 'npm test'],
+    ['--changed', 'src/raft/node.ts', 'src/raft/log', 'npm test'],
     ['--changed', 'src/cli/get.ts', 'integration/smoke/a', 'node scripts/test.mjs --suite cli'],
     ['--changed', 'docs/backup.md', 'docs/links', 'node scripts/test.mjs test/docs/backup.test.ts'],
     ['--changed', 'test/docs/backup.test.ts', 'docs/backup', 'npm test'],
-    ['./src/raft/node.ts', 'src/raft/node.ts', 'dist/raft/log'],
-    ['src/raft/log.test.ts', undefined, 'dist/raft/log'],
+    ['./src/raft/node.ts', 'src/raft/node.ts', 'src/raft/log'],
+    ['src/raft/log.test.ts', undefined, 'src/raft/log'],
   ] as const) {
     const { stdout, seedsOf } = run(files, {}, ['test.mjs', argument], edited)
     const ran = names.filter((name) => seedsOf(name).length > 0)
@@ -155,11 +153,11 @@ t.test('a changed or named file selects its nearest tests', { skip: missing('git
 })
 
 t.test('code also selects the quick tests that mention its path', { skip: missing('git') }, async (t) => {
-  const files = { 'dist/raft/log': PASSES, 'dist/lease/a': PASSES, 'docs/links': PASSES }
+  const files = { 'src/raft/log': PASSES, 'src/lease/a': PASSES, 'docs/links': PASSES }
   const { seedsOf } = run(files, {}, ['test.mjs', '--changed'], 'src/raft/named.ts')
   t.same(
     Object.keys(files).filter((name) => seedsOf(name).length > 0),
-    ['dist/raft/log', 'docs/links'],
+    ['src/raft/log', 'docs/links'],
   )
 })
 
@@ -183,11 +181,11 @@ t.test('an unknown mark stops the run', async (t) => {
 
 t.test('beside a file that runs alone, the gate starts only its background', async (t) => {
   const measures = `const { existsSync } = await import('node:fs')
-    const hasStarted = (name) => existsSync('dist-test/test/' + name + '.test.js.runs')
+    const hasStarted = (name) => existsSync('test/' + name + '.test.ts.runs')
     await wait.waitFor('background', () => hasStarted('sim/fine'))
     if (!hasStarted('crash/kill')) ${PASSES}`
   const files = { 'crash/kill': PASSES, 'crash/measures': measures, 'sim/fine': PASSES }
-  const { lines, stdout } = run(files, {}, ['test.mjs', '--gate', '.test.js'])
+  const { lines, stdout } = run(files, {}, ['test.mjs', '--gate', '.test.ts'])
   t.equal(lines.at(-1), '3 passed, 0 failed', stdout)
 })
 
@@ -212,8 +210,8 @@ t.test('the gate runs files that only compute at a low priority, and their uncau
     'sim/throws': waitsFor("setImmediate(() => { throw new Error('thrown') })"),
     'sim/rejects': waitsFor("Promise.reject(new Error('rejected'))"),
   }
-  const { lines, stdout } = run(files, {}, ['test.mjs', '--gate', '.test.js'])
-  const failed = lines.flatMap((line) => /^failed: .*test\/(.*)\.test\.js$/.exec(line)?.[1] ?? [])
+  const { lines, stdout } = run(files, {}, ['test.mjs', '--gate', '.test.ts'])
+  const failed = lines.flatMap((line) => /^failed: .*test\/(.*)\.test\.ts$/.exec(line)?.[1] ?? [])
   t.same(failed.sort(), ['sim/rejects', 'sim/throws'], stdout)
 })
 
@@ -225,7 +223,7 @@ t.test('the search tries new seeds until a file fails, and prints the command th
   t.equal(status, 1)
   t.ok(seeds.length >= 3 && new Set([...seeds, '1']).size === seeds.length + 1, seeds.join())
   t.match(lines.at(-1), /^\d+ passed, 1 failed$/)
-  const seed = /^failed: SEED=(\d+) node scripts\/test.mjs dist-test\/test\/sim\/a.test.js$/m.exec(stdout)?.[1]
+  const seed = /^failed: SEED=(\d+) node scripts\/test.mjs test\/sim\/a.test.ts$/m.exec(stdout)?.[1]
   t.ok(seed !== undefined && seeds.includes(seed), stdout)
 })
 
@@ -245,11 +243,11 @@ t.test('--forbid-skips fails for a missing tool and a skipped test; --without le
   const withoutTools = { PATH: workbench.directory() }
   const verdict = ({ status, lines }: ReturnType<typeof run>) => [status, lines.at(-1)]
   t.same(verdict(run(files, withoutTools)), [0, '1 passed, 0 failed, 2 skipped'])
-  const strict = run(files, withoutTools, ['test.mjs', '.test.js', '--forbid-skips'])
+  const strict = run(files, withoutTools, ['test.mjs', '.test.ts', '--forbid-skips'])
   t.same(verdict(strict), [1, '1 passed, 2 failed'])
   t.match(strict.stdout, containing('FAILED, skipped 1: h2spec is missing (scripts/install/h2spec.sh gets it)\n'))
   t.match(strict.stdout, /FAILED, skipped 1: chromium is missing\n/)
-  t.same(verdict(run(files, withoutTools, ['test.mjs', '.test.js', '--forbid-skips', '--without=ui,compat'])), [
+  t.same(verdict(run(files, withoutTools, ['test.mjs', '.test.ts', '--forbid-skips', '--without=ui,compat'])), [
     0,
     '1 passed, 0 failed',
   ])

@@ -5,16 +5,16 @@ import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import t from 'tap'
-import { repositoryRoot } from './repository.js'
-import { Workbench } from './workbench.js'
-import { lacks } from '#support/host/platform.js'
+import { repositoryRoot } from './repository.ts'
+import { Workbench } from './workbench.ts'
+import { lacks } from '#support/host/platform.ts'
 
 const directory = new Workbench(t).directory()
 mkdirSync(join(directory, 'scripts'))
 copyFileSync(join(repositoryRoot, 'scripts/tools.mjs'), join(directory, 'scripts/tools.mjs'))
 const { findTool, missingTool } = (await import(
   pathToFileURL(join(directory, 'scripts/tools.mjs')).href
-)) as typeof import('./repository.js')
+)) as typeof import('./repository.ts')
 
 const fakeEtcdctl = join(directory, 'etcdctl')
 writeFileSync(fakeEtcdctl, '#!/bin/sh\necho "etcdctl version: 3.4.23"\n', { mode: 0o755 })

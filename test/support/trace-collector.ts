@@ -8,8 +8,8 @@ import {
   type sendUnaryData,
 } from '@grpc/grpc-js'
 import { loadSync } from '@grpc/proto-loader'
-import { repositoryRoot } from './repository.js'
-import { waitFor } from './wait.js'
+import { repositoryRoot } from './repository.ts'
+import { waitFor } from './wait.ts'
 
 type Value = string | boolean
 

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { rejects } from '#support/match.js'
-import { waitFor } from './wait.js'
+import { rejects } from '#support/match.ts'
+import { waitFor } from './wait.ts'
 
 const HOUR_MS = 3_600_000
 

@@ -1,6 +1,6 @@
 // Bounded waits in real time, for tests of real processes and sockets.
 import { setTimeout as delay } from 'node:timers/promises'
-import { HANG_MS } from '#support/hang.js'
+import { HANG_MS } from '#support/hang.ts'
 
 export { HANG_MS, delay }
 

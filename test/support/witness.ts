@@ -1,8 +1,8 @@
 // Members with `--quorate-witness`. Their environment must be that of object-storage.ts, so that no request leaves the
 // machine.
-import type { ClusterMember } from './cluster.js'
-import { BUCKET } from './object-storage.js'
-import { HANG_MS, waitFor } from './wait.js'
+import type { ClusterMember } from './cluster.ts'
+import { BUCKET } from './object-storage.ts'
+import { HANG_MS, waitFor } from './wait.ts'
 
 export const WITNESS_URL = `s3://${BUCKET}/pair`
 export const WITNESS_FLAG = `--quorate-witness=${WITNESS_URL}`

@@ -2,9 +2,9 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { Child, type ChildOptions } from './child.js'
-import { Cluster, type ClusterOptions } from './cluster.js'
-import { Server, subjectKind, type ServerKind, type ServerOptions } from './server.js'
+import { Child, type ChildOptions } from './child.ts'
+import { Cluster, type ClusterOptions } from './cluster.ts'
+import { Server, subjectKind, type ServerKind, type ServerOptions } from './server.ts'
 
 /** The part of a tap test that is needed here. */
 interface Test {

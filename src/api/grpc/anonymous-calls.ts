@@ -8,8 +8,8 @@
 //
 // All but Watch go on if the client's certificate names a user with the permission, since clients do not repeat them.
 
-import { type Caller, Code, type ServerCall, type Status, UNKNOWN } from '../../env/index.js'
-import type { MemberApi } from '../../member/index.js'
+import { type Caller, Code, type ServerCall, type Status, UNKNOWN } from '../../env/index.ts'
+import type { MemberApi } from '../../member/index.ts'
 
 /**
  * UNAVAILABLE, after which clients open the stream again with their login, and resume. A denial would end the watches

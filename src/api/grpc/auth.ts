@@ -1,10 +1,10 @@
 // etcdserverpb.Auth: users, roles and permissions. Every call goes through the Raft log, even reads (as in etcd).
 
-import { type Caller, type Service, type UnaryCall, unaryMethod } from '../../env/index.js'
-import type { ResponseWithHeader, MemberApi } from '../../member/index.js'
-import { etcdserverpb } from '../../proto/index.js'
-import { ProposalResponder, completeResponse, respondWhenDone } from './responses.js'
-import { checkGrant } from './validate.js'
+import { type Caller, type Service, type UnaryCall, unaryMethod } from '../../env/index.ts'
+import type { ResponseWithHeader, MemberApi } from '../../member/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
+import { ProposalResponder, completeResponse, respondWhenDone } from './responses.ts'
+import { checkGrant } from './validate.ts'
 
 const { AuthService, InternalRaftRequest } = etcdserverpb
 const { methods } = AuthService

@@ -1,4 +1,4 @@
-import type { quoratepeer } from '../../proto/index.js'
+import type { quoratepeer } from '../../proto/index.ts'
 
 /** Is notified by the gRPC services of backup activity: archivers' reports, and snapshots sent to clients. */
 export interface BackupListener {

@@ -1,18 +1,18 @@
 // etcdserverpb.Cluster: lists and changes the members.
 
-import { type Service, type UnaryCall, unaryMethod } from '../../env/index.js'
+import { type Service, type UnaryCall, unaryMethod } from '../../env/index.ts'
 import {
   type ResponseWithHeader,
   type MemberApi,
   type MembersOutcome,
   readWaiterFor,
   tokenOf,
-} from '../../member/index.js'
-import { etcdserverpb, messageOf } from '../../proto/index.js'
-import { REPORT_HEADER } from '../status/index.js'
-import type { BackupListener } from './backup-listener.js'
-import { withPermissionCheck, respondWhenDone } from './responses.js'
-import { errors } from './error-catalogue.js'
+} from '../../member/index.ts'
+import { etcdserverpb, messageOf } from '../../proto/index.ts'
+import { REPORT_HEADER } from '../status/index.ts'
+import type { BackupListener } from './backup-listener.ts'
+import { withPermissionCheck, respondWhenDone } from './responses.ts'
+import { errors } from './error-catalogue.ts'
 
 const { ClusterService, MemberAddResponse, MemberListResponse } = etcdserverpb
 const { MemberPromoteResponse, MemberRemoveResponse, MemberUpdateResponse } = etcdserverpb

@@ -1,14 +1,14 @@
 // v3electionpb.Election: the candidates of an election form a queue of keys (lock-queue.ts). The owner of the oldest
 // key is the leader, and the key's value is its announcement.
 
-import { CallFailed, type LocalChannel } from '../invoker/index.js'
-import { type Caller, type Service, type UnaryCall, streamMethod, unaryMethod } from '../../env/index.js'
-import { errors, messageOf, v3electionpb } from '../../proto/index.js'
-import { InProcessClient, respondWith } from './in-process-client.js'
-import { leaderCodec, readLeader } from './leader-response.js'
-import { ElectionObserveStream } from './observe.js'
-import { createRevisionEquals, deleteKeyOp, conditionalTxn, put, lockQueueRange } from './queue-requests.js'
-import { LockContender, type LockQueueEntry, type LockQueueOptions, openSession } from './lock-queue.js'
+import { CallFailed, type LocalChannel } from '../invoker/index.ts'
+import { type Caller, type Service, type UnaryCall, streamMethod, unaryMethod } from '../../env/index.ts'
+import { errors, messageOf, v3electionpb } from '../../proto/index.ts'
+import { InProcessClient, respondWith } from './in-process-client.ts'
+import { leaderCodec, readLeader } from './leader-response.ts'
+import { ElectionObserveStream } from './observe.ts'
+import { createRevisionEquals, deleteKeyOp, conditionalTxn, put, lockQueueRange } from './queue-requests.ts'
+import { LockContender, type LockQueueEntry, type LockQueueOptions, openSession } from './lock-queue.ts'
 
 const { CampaignResponse, ElectionService, LeaderKey } = v3electionpb
 const { ProclaimResponse, ResignResponse } = v3electionpb

@@ -1,7 +1,7 @@
 import t from 'tap'
-import { throws } from '#support/match.js'
-import { asFatal } from '../../env/index.js'
-import { errors, unmappedError } from './error-catalogue.js'
+import { throws } from '#support/match.ts'
+import { asFatal } from '../../env/index.ts'
+import { errors, unmappedError } from './error-catalogue.ts'
 
 /** Codes and texts as clients of etcd 3.7 receive them. */
 const WIRE: readonly (readonly [keyof typeof errors, number, string])[] = [

@@ -1,7 +1,7 @@
-import { errorText } from '../../base/index.js'
-import { Code, type Status, isFatal } from '../../env/index.js'
+import { errorText } from '../../base/index.ts'
+import { Code, type Status, isFatal } from '../../env/index.ts'
 
-export { errors } from '../../proto/index.js'
+export { errors } from '../../proto/index.ts'
 
 /**
  * Returns the status for an error that is not one of etcd's known `errors`: UNKNOWN with its text, as in etcd.

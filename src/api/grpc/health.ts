@@ -9,8 +9,8 @@ import {
   type StreamHandler,
   streamMethod,
   unaryMethod,
-} from '../../env/index.js'
-import { healthpb, messageOf } from '../../proto/index.js'
+} from '../../env/index.ts'
+import { healthpb, messageOf } from '../../proto/index.ts'
 
 const { HealthCheckResponse, HealthListResponse, HealthService, ServingStatus, StatusesEntry } = healthpb
 

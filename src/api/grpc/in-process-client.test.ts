@@ -1,9 +1,9 @@
 import t from 'tap'
-import type { ServerCall } from '../../env/index.js'
-import { etcdserverpb, messageOf, mvccpb } from '../../proto/index.js'
-import { CallFailed, type LocalChannel } from '../invoker/index.js'
-import { AUTH_ENABLED } from './anonymous-calls.js'
-import { InProcessClient } from './in-process-client.js'
+import type { ServerCall } from '../../env/index.ts'
+import { etcdserverpb, messageOf, mvccpb } from '../../proto/index.ts'
+import { CallFailed, type LocalChannel } from '../invoker/index.ts'
+import { AUTH_ENABLED } from './anonymous-calls.ts'
+import { InProcessClient } from './in-process-client.ts'
 
 const { ResponseHeader, WatchCreateRequest, WatchResponse } = etcdserverpb
 

@@ -4,12 +4,12 @@
 // Reads and watches end when the client disconnects (`signal`), and no new write is proposed. A write that is already
 // proposed is still awaited, because the service must know whether it has a key to clean up.
 
-import type { LeaseId } from '../../base/index.js'
-import { CallFailed, type LocalChannel, type LocalCallOptions } from '../invoker/index.js'
-import { type Caller, type ServerCall, Code, type Status, type UnaryCall } from '../../env/index.js'
-import { etcdserverpb, messageOf, modRevisionOf, mvccpb } from '../../proto/index.js'
-import { AUTH_ENABLED } from './anonymous-calls.js'
-import { errors, unmappedError } from './error-catalogue.js'
+import type { LeaseId } from '../../base/index.ts'
+import { CallFailed, type LocalChannel, type LocalCallOptions } from '../invoker/index.ts'
+import { type Caller, type ServerCall, Code, type Status, type UnaryCall } from '../../env/index.ts'
+import { etcdserverpb, messageOf, modRevisionOf, mvccpb } from '../../proto/index.ts'
+import { AUTH_ENABLED } from './anonymous-calls.ts'
+import { errors, unmappedError } from './error-catalogue.ts'
 
 const { DeleteRangeRequest, KVService, LeaseGrantRequest, LeaseService } = etcdserverpb
 const { WatchCreateRequest, WatchRequest, WatchService } = etcdserverpb

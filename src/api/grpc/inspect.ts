@@ -8,11 +8,11 @@ import {
   type UnaryCall,
   type UnaryMethod,
   unaryMethod,
-} from '../../env/index.js'
-import type { ResponseWithHeader, MemberApi, ReportActivity, ResultWaiter } from '../../member/index.js'
-import { quoratepb } from '../../proto/index.js'
-import { errors } from './error-catalogue.js'
-import { ReadCall } from './responses.js'
+} from '../../env/index.ts'
+import type { ResponseWithHeader, MemberApi, ReportActivity, ResultWaiter } from '../../member/index.ts'
+import { quoratepb } from '../../proto/index.ts'
+import { errors } from './error-catalogue.ts'
+import { ReadCall } from './responses.ts'
 
 const { InspectService } = quoratepb
 const { methods } = InspectService

@@ -2,12 +2,12 @@
 // when it arrives. They are answered in order, and the first failure ends the stream. While memory is short, further
 // requests are read only when the earlier ones have been answered.
 
-import { type LeaseId, RingQueue } from '../../base/index.js'
-import type { Caller, Status, StreamCall, StreamHandler, TaskQueue } from '../../env/index.js'
-import type { MemberApi, ResultWaiter } from '../../member/index.js'
-import { etcdserverpb } from '../../proto/index.js'
-import { AUTH_ENABLED } from './anonymous-calls.js'
-import { errors } from './error-catalogue.js'
+import { type LeaseId, RingQueue } from '../../base/index.ts'
+import type { Caller, Status, StreamCall, StreamHandler, TaskQueue } from '../../env/index.ts'
+import type { MemberApi, ResultWaiter } from '../../member/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
+import { AUTH_ENABLED } from './anonymous-calls.ts'
+import { errors } from './error-catalogue.ts'
 
 /** A stream yields after this many requests and responses, so that it does not block the event loop. */
 const SLICE_MESSAGES = 2048

@@ -2,8 +2,8 @@
 // lease use the same key, so a call that gives up must not delete it under the others. The last call to end deletes the
 // key, unless one of the calls acquired the lock or leadership with it.
 
-import { type Key, TextMap, keyOf } from '../../base/index.js'
-import type { AbandonedLockKey, LockKeyRemover } from './lock-key-remover.js'
+import { type Key, TextMap, keyOf } from '../../base/index.ts'
+import type { AbandonedLockKey, LockKeyRemover } from './lock-key-remover.ts'
 
 /** Limit of `#grants`. Forgetting a grant is safe: if its holder locks again, the key is written once more. */
 const GRANTS_MAX = 10_000

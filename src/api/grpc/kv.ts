@@ -22,13 +22,13 @@
 // This is the hot path, so results come back through a small waiter object per call instead of a promise. A large
 // response is not built in memory: with `lazyCodec`, its values are read as fast as the client takes them.
 
-import { type Caller, type Service, type Status, type UnaryCall, streamMethod, unaryMethod } from '../../env/index.js'
-import type { MemberApi, ApplyOutcome, ProposalWaiter } from '../../member/index.js'
-import { etcdserverpb, isReadOnly, isSerializable, lazyCodec } from '../../proto/index.js'
-import { ProposalResponder, ReadCall, failForSpace } from './responses.js'
-import { RangeStream, type RangeStreamOptions } from './range-stream.js'
-import { type TxnLimits, TxnScreen } from './txn-screen.js'
-import { checkDeleteRange, checkPut, checkRange, checkTxn } from './validate.js'
+import { type Caller, type Service, type Status, type UnaryCall, streamMethod, unaryMethod } from '../../env/index.ts'
+import type { MemberApi, ApplyOutcome, ProposalWaiter } from '../../member/index.ts'
+import { etcdserverpb, isReadOnly, isSerializable, lazyCodec } from '../../proto/index.ts'
+import { ProposalResponder, ReadCall, failForSpace } from './responses.ts'
+import { RangeStream, type RangeStreamOptions } from './range-stream.ts'
+import { type TxnLimits, TxnScreen } from './txn-screen.ts'
+import { checkDeleteRange, checkPut, checkRange, checkTxn } from './validate.ts'
 
 export interface KvOptions extends RangeStreamOptions, TxnLimits {}
 

@@ -2,10 +2,10 @@
 // many concurrent callers do not each hold a copy. The lazy key-value pair of the RangeResponse can be reused as it is,
 // because both messages have it in protobuf field 2.
 
-import { type Codec, joinParts } from '../../env/index.js'
-import { type PairSource, lazyPairsOf, messageOf, v3electionpb } from '../../proto/index.js'
-import type { InProcessClient } from './in-process-client.js'
-import { type LockQueueRange, oldestPairRequest } from './queue-requests.js'
+import { type Codec, joinParts } from '../../env/index.ts'
+import { type PairSource, lazyPairsOf, messageOf, v3electionpb } from '../../proto/index.ts'
+import type { InProcessClient } from './in-process-client.ts'
+import { type LockQueueRange, oldestPairRequest } from './queue-requests.ts'
 
 const { LeaderResponse, LeaderResponseCodec } = v3electionpb
 

@@ -1,6 +1,6 @@
 // etcdserverpb.Lease: grants, revokes, renews and lists leases.
 
-import { type Key, type LeaseId, NO_LEASE, bytesOfKey } from '../../base/index.js'
+import { type Key, type LeaseId, NO_LEASE, bytesOfKey } from '../../base/index.ts'
 import {
   type Caller,
   type Clock,
@@ -9,12 +9,12 @@ import {
   schedulerOf,
   streamMethod,
   unaryMethod,
-} from '../../env/index.js'
-import type { MemberApi } from '../../member/index.js'
-import { etcdserverpb, messageOf } from '../../proto/index.js'
-import { ProposalResponder, failForSpace } from './responses.js'
-import { KeepAliveCall } from './keep-alive.js'
-import { type ListField, LongListResponder } from './long-lists.js'
+} from '../../env/index.ts'
+import type { MemberApi } from '../../member/index.ts'
+import { etcdserverpb, messageOf } from '../../proto/index.ts'
+import { ProposalResponder, failForSpace } from './responses.ts'
+import { KeepAliveCall } from './keep-alive.ts'
+import { type ListField, LongListResponder } from './long-lists.ts'
 
 const { InternalRaftRequest, LeaseService, LeaseStatus } = etcdserverpb
 const { LeaseLeasesResponse, LeaseTimeToLiveResponse } = etcdserverpb

@@ -1,8 +1,8 @@
 import t from 'tap'
-import { HandClock } from '#support/env.js'
-import type { LocalChannel } from '../invoker/index.js'
-import { lockQueueRange } from './queue-requests.js'
-import { LockKeyRemover } from './lock-key-remover.js'
+import { HandClock } from '#support/env.ts'
+import type { LocalChannel } from '../invoker/index.ts'
+import { lockQueueRange } from './queue-requests.ts'
+import { LockKeyRemover } from './lock-key-remover.ts'
 
 t.test('every key is removed, however many waiters leave at once', async (t) => {
   let removals = 0

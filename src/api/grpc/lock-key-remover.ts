@@ -10,9 +10,9 @@
 //   condition, because any other holder would have rewritten the key. But members that run etcd or quorate 0.2.0 do not
 //   rewrite it, so a removal that is known to be late keeps the condition. A spared key expires with its lease.
 
-import { CallFailed, type LocalChannel } from '../invoker/index.js'
-import { type ServerCall, type Clock, MEMBER, sleep } from '../../env/index.js'
-import { errors, etcdserverpb, messageOf } from '../../proto/index.js'
+import { CallFailed, type LocalChannel } from '../invoker/index.ts'
+import { type ServerCall, type Clock, MEMBER, sleep } from '../../env/index.ts'
+import { errors, etcdserverpb, messageOf } from '../../proto/index.ts'
 import {
   type LockQueueRange,
   createRevisionEquals,
@@ -20,7 +20,7 @@ import {
   modRevisionEquals,
   conditionalTxn,
   requestOpWith,
-} from './queue-requests.js'
+} from './queue-requests.ts'
 
 const { CompareResult, KVService } = etcdserverpb
 

@@ -13,12 +13,12 @@
 // cannot renew it, so later checks use only the user's permissions. Differs: etcd checks the token again after the
 // wait.
 
-import { type LeaseId, EMPTY_BYTES, NO_LEASE, copyBytes, equalBytes } from '../../base/index.js'
-import { CallFailed, type LocalChannel } from '../invoker/index.js'
-import type { Caller, Clock, UnaryCall } from '../../env/index.js'
-import type { MemberApi } from '../../member/index.js'
-import { createRevisionOf, type etcdserverpb, keyBytesOf, modRevisionOf, valueOf, mvccpb } from '../../proto/index.js'
-import { InProcessClient, throwIfDisconnected } from './in-process-client.js'
+import { type LeaseId, EMPTY_BYTES, NO_LEASE, copyBytes, equalBytes } from '../../base/index.ts'
+import { CallFailed, type LocalChannel } from '../invoker/index.ts'
+import type { Caller, Clock, UnaryCall } from '../../env/index.ts'
+import type { MemberApi } from '../../member/index.ts'
+import { createRevisionOf, type etcdserverpb, keyBytesOf, modRevisionOf, valueOf, mvccpb } from '../../proto/index.ts'
+import { InProcessClient, throwIfDisconnected } from './in-process-client.ts'
 import {
   type LockQueueRange,
   createRevisionEquals,
@@ -30,8 +30,8 @@ import {
   put,
   lockQueueRange,
   watchAfter,
-} from './queue-requests.js'
-import type { LockKeyUse, LockKeysInUse } from './keys-in-use.js'
+} from './queue-requests.ts'
+import type { LockKeyUse, LockKeysInUse } from './keys-in-use.ts'
 
 /** TTL of leases that the server grants to clients without one; it does not renew them. */
 const LEASE_TTL_SECONDS = 60

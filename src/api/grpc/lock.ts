@@ -1,10 +1,10 @@
 // v3lockpb.Lock: a lock is a queue of keys (lock-queue.ts), and the owner of the oldest key holds it.
 
-import { type Caller, type Service, type UnaryCall, unaryMethod } from '../../env/index.js'
-import { CallFailed } from '../invoker/index.js'
-import { errors, messageOf, v3lockpb } from '../../proto/index.js'
-import { InProcessClient, respondWith } from './in-process-client.js'
-import { LockContender, type LockQueueOptions } from './lock-queue.js'
+import { type Caller, type Service, type UnaryCall, unaryMethod } from '../../env/index.ts'
+import { CallFailed } from '../invoker/index.ts'
+import { errors, messageOf, v3lockpb } from '../../proto/index.ts'
+import { InProcessClient, respondWith } from './in-process-client.ts'
+import { LockContender, type LockQueueOptions } from './lock-queue.ts'
 
 const { LockResponse, LockService, UnlockResponse } = v3lockpb
 const { methods } = LockService

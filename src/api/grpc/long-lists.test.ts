@@ -1,9 +1,9 @@
 import t from 'tap'
-import type { UnaryCall } from '../../env/index.js'
-import { Puller } from '#support/api/invoker.js'
-import { HandClock } from '#support/env.js'
-import { etcdserverpb } from '../../proto/index.js'
-import { LongListResponder } from './long-lists.js'
+import type { UnaryCall } from '../../env/index.ts'
+import { Puller } from '#support/api/invoker.ts'
+import { HandClock } from '#support/env.ts'
+import { etcdserverpb } from '../../proto/index.ts'
+import { LongListResponder } from './long-lists.ts'
 
 const { LeaseTimeToLiveResponse: Response, LeaseTimeToLiveResponseCodec: codec } = etcdserverpb
 

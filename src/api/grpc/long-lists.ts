@@ -9,7 +9,7 @@ import {
   type UnaryCall,
   schedulerOf,
   createMessageSource,
-} from '../../env/index.js'
+} from '../../env/index.ts'
 
 /** A slice has at most this many items, and ends at about this size. */
 const SLICE_ITEMS = 2048

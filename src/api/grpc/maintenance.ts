@@ -1,14 +1,14 @@
 // etcdserverpb.Maintenance: alarms, status, hashes, defragmentation, snapshots, leadership, downgrades.
 
-import { type MemberId, NO_MEMBER } from '../../base/index.js'
-import { type Service, type UnaryCall, streamMethod, unaryMethod, type Requester } from '../../env/index.js'
-import type { DowngradeOutcome, MemberApi, LocalMemberStatus } from '../../member/index.js'
-import { etcdserverpb, messageOf } from '../../proto/index.js'
-import type { BackupListener } from './backup-listener.js'
-import { ProposalResponder, withPermissionCheck, respondWhenDone } from './responses.js'
-import { errors } from './error-catalogue.js'
-import { SnapshotStream } from './snapshot-stream.js'
-import { checkAlarm } from './validate.js'
+import { type MemberId, NO_MEMBER } from '../../base/index.ts'
+import { type Service, type UnaryCall, streamMethod, unaryMethod, type Requester } from '../../env/index.ts'
+import type { DowngradeOutcome, MemberApi, LocalMemberStatus } from '../../member/index.ts'
+import { etcdserverpb, messageOf } from '../../proto/index.ts'
+import type { BackupListener } from './backup-listener.ts'
+import { ProposalResponder, withPermissionCheck, respondWhenDone } from './responses.ts'
+import { errors } from './error-catalogue.ts'
+import { SnapshotStream } from './snapshot-stream.ts'
+import { checkAlarm } from './validate.ts'
 
 const { AlarmType, DowngradeAction, InternalRaftRequest, MaintenanceService } = etcdserverpb
 const { DowngradeResponse, HashKVResponse, HashResponse } = etcdserverpb

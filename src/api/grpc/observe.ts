@@ -2,15 +2,15 @@
 // current leader's; nothing is sent while there is no leader. A slow reader may miss announcements, but never the
 // newest.
 
-import { copyBytes } from '../../base/index.js'
-import { CallFailed, type LocalChannel } from '../invoker/index.js'
-import type { StreamCall, StreamHandler } from '../../env/index.js'
-import { etcdserverpb, keyBytesOf, messageOf, modRevisionOf, mvccpb, v3electionpb } from '../../proto/index.js'
-import { AUTH_ENABLED } from './anonymous-calls.js'
-import { InProcessClient } from './in-process-client.js'
-import { readLeader } from './leader-response.js'
-import { type LockQueueRange, oldestKeyRequest, lockQueueRange, watchAfter } from './queue-requests.js'
-import { isDeletion } from './lock-queue.js'
+import { copyBytes } from '../../base/index.ts'
+import { CallFailed, type LocalChannel } from '../invoker/index.ts'
+import type { StreamCall, StreamHandler } from '../../env/index.ts'
+import { etcdserverpb, keyBytesOf, messageOf, modRevisionOf, mvccpb, v3electionpb } from '../../proto/index.ts'
+import { AUTH_ENABLED } from './anonymous-calls.ts'
+import { InProcessClient } from './in-process-client.ts'
+import { readLeader } from './leader-response.ts'
+import { type LockQueueRange, oldestKeyRequest, lockQueueRange, watchAfter } from './queue-requests.ts'
+import { isDeletion } from './lock-queue.ts'
 
 const { LeaderResponse } = v3electionpb
 type Header = etcdserverpb.ResponseHeader | undefined

@@ -1,11 +1,11 @@
 // quoratepeer.Query: queries from other members of the cluster. Never served to clients, since it checks no permissions.
 
-import { bytesOfKey } from '../../base/index.js'
-import { type ServerCall, type Service, type Status, type UnaryCall, unaryMethod } from '../../env/index.js'
-import { type MemberApi, type MembersOutcome, type PeerCredentials, queryStatus } from '../../member/index.js'
-import { errors, messageOf, quoratepeer } from '../../proto/index.js'
-import type { BackupListener } from './backup-listener.js'
-import { respondWhenDone } from './responses.js'
+import { bytesOfKey } from '../../base/index.ts'
+import { type ServerCall, type Service, type Status, type UnaryCall, unaryMethod } from '../../env/index.ts'
+import { type MemberApi, type MembersOutcome, type PeerCredentials, queryStatus } from '../../member/index.ts'
+import { errors, messageOf, quoratepeer } from '../../proto/index.ts'
+import type { BackupListener } from './backup-listener.ts'
+import { respondWhenDone } from './responses.ts'
 
 const { LeaseRenewResponse, LeaseTimeToLiveResponse, QueryService, RebuildResponse, ReplaceMemberResponse } =
   quoratepeer

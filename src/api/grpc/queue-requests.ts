@@ -1,7 +1,7 @@
 // Requests for the queue of a lock or an election (lock-queue.ts).
 
-import { type LeaseId, concatBytes } from '../../base/index.js'
-import { etcdserverpb, messageOf } from '../../proto/index.js'
+import { type LeaseId, concatBytes } from '../../base/index.ts'
+import { etcdserverpb, messageOf } from '../../proto/index.ts'
 
 const { Compare, CompareResult, CompareTarget, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp } = etcdserverpb
 const { SortOrder, SortTarget, TxnRequest, WatchCreateRequest } = etcdserverpb

@@ -1,10 +1,10 @@
-import { ANONYMOUS } from '../../env/index.js'
+import { ANONYMOUS } from '../../env/index.ts'
 import t from 'tap'
-import { errors, etcdserverpb, mvccpb } from '../../proto/index.js'
-import { RangeChunks, RangeStream, nextChunkKeys } from './range-stream.js'
-import { FakeMember, StreamProbe, bytes, make } from '#support/api/grpc.js'
-import { HandClock } from '#support/env.js'
-import { matches } from '#support/match.js'
+import { errors, etcdserverpb, mvccpb } from '../../proto/index.ts'
+import { RangeChunks, RangeStream, nextChunkKeys } from './range-stream.ts'
+import { FakeMember, StreamProbe, bytes, make } from '#support/api/grpc.ts'
+import { HandClock } from '#support/env.ts'
+import { matches } from '#support/match.ts'
 
 const { RangeRequest } = etcdserverpb
 

@@ -17,8 +17,8 @@ import {
   type Status,
   type StreamCall,
   type StreamHandler,
-} from '../../env/index.js'
-import { type MemberApi, type ResultWaiter, readWaiterFor } from '../../member/index.js'
+} from '../../env/index.ts'
+import { type MemberApi, type ResultWaiter, readWaiterFor } from '../../member/index.ts'
 import {
   attachPairs,
   closeResponse,
@@ -27,10 +27,10 @@ import {
   keyBytesOf,
   lazyPairsOf,
   pairCount,
-} from '../../proto/index.js'
-import { AUTH_ENABLED, isLockedOut } from './anonymous-calls.js'
-import { completeResponse, whenReadable } from './responses.js'
-import { checkRangeStream } from './validate.js'
+} from '../../proto/index.ts'
+import { AUTH_ENABLED, isLockedOut } from './anonymous-calls.ts'
+import { completeResponse, whenReadable } from './responses.ts'
+import { checkRangeStream } from './validate.ts'
 
 export interface RangeStreamOptions {
   readonly member: MemberApi

@@ -1,10 +1,10 @@
 import t from 'tap'
-import { type MethodInfo, type Status, type StreamHandler } from '../../env/index.js'
-import { etcdserverpb, healthpb } from '../../proto/index.js'
-import type { AdapterStreamCall, AdapterUnaryCall } from '../invoker/index.js'
-import { REDIRECT, Redirector } from './redirector.js'
-import { make } from '#support/api/grpc.js'
-import { HandClock } from '#support/env.js'
+import { type MethodInfo, type Status, type StreamHandler } from '../../env/index.ts'
+import { etcdserverpb, healthpb } from '../../proto/index.ts'
+import type { AdapterStreamCall, AdapterUnaryCall } from '../invoker/index.ts'
+import { REDIRECT, Redirector } from './redirector.ts'
+import { make } from '#support/api/grpc.ts'
+import { HandClock } from '#support/env.ts'
 
 const { AuthenticateRequest, LeaseGrantRequest, PutRequest, RangeRequest, StatusRequest } = etcdserverpb
 const GO = { 'user-agent': 'kube-apiserver grpc-go/1.70.0', 'client-api-version': '3.6.0' }

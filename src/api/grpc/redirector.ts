@@ -11,7 +11,7 @@
 // The client repeats a call 100 times at most, and reopens streams without a pause. Each refusal therefore waits first,
 // which keeps a client that finds no better member from spinning or giving up at once.
 
-import type { CallRedirector, AdapterStreamCall, AdapterUnaryCall } from '../invoker/index.js'
+import type { CallRedirector, AdapterStreamCall, AdapterUnaryCall } from '../invoker/index.ts'
 import {
   type Clock,
   Code,
@@ -25,10 +25,10 @@ import {
   type TaskQueue,
   type Timer,
   schedulerOf,
-} from '../../env/index.js'
-import type { MemberApi } from '../../member/index.js'
-import { etcdserverpb, methodKindOf } from '../../proto/index.js'
-import { API_VERSION, REQUIRE_LEADER } from './request-gate.js'
+} from '../../env/index.ts'
+import type { MemberApi } from '../../member/index.ts'
+import { etcdserverpb, methodKindOf } from '../../proto/index.ts'
+import { API_VERSION, REQUIRE_LEADER } from './request-gate.ts'
 
 /** The only error after which the Go client repeats a write (etcd client/v3/retry.go). */
 export const REDIRECT: Status = { code: Code.unavailable, message: 'there is no connection available' }

@@ -1,9 +1,9 @@
 import t from 'tap'
-import type { CallMetadata, GatedStream, MethodInfo, Status } from '../../env/index.js'
-import { computeMemberId, errors, etcdserverpb, healthpb, v3electionpb } from '../../proto/index.js'
-import { RequestGate } from './request-gate.js'
-import { FakeMember, make } from '#support/api/grpc.js'
-import { HandClock } from '#support/env.js'
+import type { CallMetadata, GatedStream, MethodInfo, Status } from '../../env/index.ts'
+import { computeMemberId, errors, etcdserverpb, healthpb, v3electionpb } from '../../proto/index.ts'
+import { RequestGate } from './request-gate.ts'
+import { FakeMember, make } from '#support/api/grpc.ts'
+import { HandClock } from '#support/env.ts'
 
 const metadata = (values: Record<string, string> = {}): CallMetadata => ({ get: (name) => values[name] })
 const LEADER = { hasleader: 'true' }

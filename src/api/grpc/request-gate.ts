@@ -1,10 +1,10 @@
 // Checks of every call before it reaches a service, in etcd's order: capability, learner, API version, leader.
 
-import { NO_MEMBER } from '../../base/index.js'
-import type { CallGate, CallMetadata, Clock, GatedStream, MethodInfo, Status, Timer } from '../../env/index.js'
-import type { MemberApi } from '../../member/index.js'
-import { etcdserverpb, methodKindOf } from '../../proto/index.js'
-import { errors } from './error-catalogue.js'
+import { NO_MEMBER } from '../../base/index.ts'
+import type { CallGate, CallMetadata, Clock, GatedStream, MethodInfo, Status, Timer } from '../../env/index.ts'
+import type { MemberApi } from '../../member/index.ts'
+import { etcdserverpb, methodKindOf } from '../../proto/index.ts'
+import { errors } from './error-catalogue.ts'
 
 export interface RequestGateOptions {
   readonly member: MemberApi

@@ -1,6 +1,6 @@
 // Turns the member's results into gRPC responses. To stay cheap, a call allocates one small object and no closures.
 
-import type { Caller, Status, UnaryCall } from '../../env/index.js'
+import type { Caller, Status, UnaryCall } from '../../env/index.ts'
 import type {
   ResponseWithHeader,
   MemberApi,
@@ -8,9 +8,9 @@ import type {
   ProposalWaiter,
   ReadWaiter,
   ResultWaiter,
-} from '../../member/index.js'
-import { etcdserverpb } from '../../proto/index.js'
-import { errors, unmappedError } from './error-catalogue.js'
+} from '../../member/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
+import { errors, unmappedError } from './error-catalogue.ts'
 
 /** Fills in the header's cluster ID, member ID and Raft term. The revision is left as it is. */
 export function completeResponse<Res extends ResponseWithHeader>(member: MemberApi, response: Res): Res {

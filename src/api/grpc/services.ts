@@ -1,18 +1,18 @@
 // Creates the gRPC services of the client port. Each is a list of method handlers, independent of the transport.
 
-import type { LocalChannel } from '../invoker/index.js'
-import type { Clock, Service } from '../../env/index.js'
-import { authService } from './auth.js'
-import { type ClusterServiceOptions, clusterService } from './cluster.js'
-import { electionService } from './election.js'
-import { type HealthState, healthService } from './health.js'
-import { LockKeysInUse } from './keys-in-use.js'
-import { type KvOptions, kvService } from './kv.js'
-import { leaseService } from './lease.js'
-import { lockService } from './lock.js'
-import { type MaintenanceOptions, maintenanceService } from './maintenance.js'
-import { watchService } from './watch.js'
-import { LockKeyRemover } from './lock-key-remover.js'
+import type { LocalChannel } from '../invoker/index.ts'
+import type { Clock, Service } from '../../env/index.ts'
+import { authService } from './auth.ts'
+import { type ClusterServiceOptions, clusterService } from './cluster.ts'
+import { electionService } from './election.ts'
+import { type HealthState, healthService } from './health.ts'
+import { LockKeysInUse } from './keys-in-use.ts'
+import { type KvOptions, kvService } from './kv.ts'
+import { leaseService } from './lease.ts'
+import { lockService } from './lock.ts'
+import { type MaintenanceOptions, maintenanceService } from './maintenance.ts'
+import { watchService } from './watch.ts'
+import { LockKeyRemover } from './lock-key-remover.ts'
 
 export interface ServicesOptions extends KvOptions, ClusterServiceOptions, MaintenanceOptions {
   readonly health: HealthState

@@ -1,10 +1,10 @@
 import t from 'tap'
-import { MEMBER } from '../../env/index.js'
-import { ClientSnapshotEnded } from '../../member/index.js'
-import { errors, etcdserverpb } from '../../proto/index.js'
-import { SnapshotStream } from './snapshot-stream.js'
-import { FakeMember, StreamProbe, bytes } from '#support/api/grpc.js'
-import { matches } from '#support/match.js'
+import { MEMBER } from '../../env/index.ts'
+import { ClientSnapshotEnded } from '../../member/index.ts'
+import { errors, etcdserverpb } from '../../proto/index.ts'
+import { SnapshotStream } from './snapshot-stream.ts'
+import { FakeMember, StreamProbe, bytes } from '#support/api/grpc.ts'
+import { matches } from '#support/match.ts'
 
 const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 

@@ -1,11 +1,11 @@
 // Maintenance.Snapshot: waits until the member has every acknowledged write, and then sends blobs as fast as the client
 // reads them. Without the wait, a backup job at a member that is cut off would save the same old state day after day.
 
-import type { Caller, CancelCause, Status, StreamCall, StreamHandler } from '../../env/index.js'
-import { type MemberApi, ClientSnapshotEnded } from '../../member/index.js'
-import { ALLOW_STALE, errors, etcdserverpb } from '../../proto/index.js'
-import { AUTH_ENABLED, isLockedOut } from './anonymous-calls.js'
-import { unmappedError } from './error-catalogue.js'
+import type { Caller, CancelCause, Status, StreamCall, StreamHandler } from '../../env/index.ts'
+import { type MemberApi, ClientSnapshotEnded } from '../../member/index.ts'
+import { ALLOW_STALE, errors, etcdserverpb } from '../../proto/index.ts'
+import { AUTH_ENABLED, isLockedOut } from './anonymous-calls.ts'
+import { unmappedError } from './error-catalogue.ts'
 
 /** A change of the leader fails the read barrier. etcdctl would not ask again, so the member does. */
 const BARRIER_ATTEMPTS_MAX = 3

@@ -12,8 +12,8 @@
 // a compaction at that revision.
 
 import sortedBtree from 'sorted-btree'
-import { type Key, OPEN_END, TextMap, keyOf } from '../../base/index.js'
-import type { etcdserverpb } from '../../proto/index.js'
+import { type Key, OPEN_END, TextMap, keyOf } from '../../base/index.ts'
+import type { etcdserverpb } from '../../proto/index.ts'
 
 export function opsConflict(ops: readonly etcdserverpb.RequestOp[]): boolean {
   return writesOf(ops) === undefined || openStart(ops, OPEN_END) === undefined

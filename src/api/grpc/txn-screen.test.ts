@@ -1,10 +1,10 @@
 // Compares the scan of encoded transactions with the real decoder and validator.
 import t from 'tap'
-import { type SeededRandom, forSeeds, seedsToRun } from '#support/base.js'
-import { throws } from '#support/match.js'
-import { DEPTH_MAX, ITEM_BYTES, errors, etcdserverpb, isReadOnly, requestKindOf } from '../../proto/index.js'
-import { TxnScreen, scanTxn } from './txn-screen.js'
-import { checkTxn } from './validate.js'
+import { type SeededRandom, forSeeds, seedsToRun } from '#support/base.ts'
+import { throws } from '#support/match.ts'
+import { DEPTH_MAX, ITEM_BYTES, errors, etcdserverpb, isReadOnly, requestKindOf } from '../../proto/index.ts'
+import { TxnScreen, scanTxn } from './txn-screen.ts'
+import { checkTxn } from './validate.ts'
 
 const { TxnRequestCodec } = etcdserverpb
 

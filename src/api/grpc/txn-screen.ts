@@ -14,8 +14,8 @@
 // Finding duplicates takes the memory that the scan is there to save. And a member that has yet to apply `auth disable`
 // still asks for a login, where etcd would catch up first.
 
-import { type Caller, Code, type Codec, type Status } from '../../env/index.js'
-import type { MemberApi } from '../../member/index.js'
+import { type Caller, Code, type Codec, type Status } from '../../env/index.ts'
+import type { MemberApi } from '../../member/index.ts'
 import {
   DEPTH_MAX,
   ITEM_BYTES,
@@ -24,9 +24,9 @@ import {
   etcdserverpb,
   messageOf,
   requestKindOf,
-} from '../../proto/index.js'
-import { errors } from './error-catalogue.js'
-import { checkDeleteRange, checkPut, checkRange } from './validate.js'
+} from '../../proto/index.ts'
+import { errors } from './error-catalogue.ts'
+import { checkDeleteRange, checkPut, checkRange } from './validate.ts'
 
 const { Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, TxnRequestCodec } = etcdserverpb
 const { readCompare, readDeleteRangeRequest, readPutRequest, readRangeRequest } = etcdserverpb

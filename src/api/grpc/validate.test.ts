@@ -1,10 +1,10 @@
 import t from 'tap'
-import type { Key, LeaseId } from '../../base/index.js'
-import { seededRandom } from '#support/base.js'
-import { errors, etcdserverpb, isReadOnly, isSerializable } from '../../proto/index.js'
-import { bytes, make } from '#support/api/grpc.js'
-import { KeyRanges, opsConflict } from './txn-conflicts.js'
-import { checkDeleteRange, checkPut, checkRange, checkRangeStream, checkTxn } from './validate.js'
+import type { Key, LeaseId } from '../../base/index.ts'
+import { seededRandom } from '#support/base.ts'
+import { errors, etcdserverpb, isReadOnly, isSerializable } from '../../proto/index.ts'
+import { bytes, make } from '#support/api/grpc.ts'
+import { KeyRanges, opsConflict } from './txn-conflicts.ts'
+import { checkDeleteRange, checkPut, checkRange, checkRangeStream, checkTxn } from './validate.ts'
 
 const { RangeRequest, PutRequest, DeleteRangeRequest, TxnRequest, RequestOp, Compare } = etcdserverpb
 

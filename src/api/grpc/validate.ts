@@ -1,11 +1,11 @@
 // Validates requests without any state, in etcd's order (server/etcdserver/api/v3rpc/key.go). All checks return
 // undefined for a valid request.
 
-import { NO_LEASE } from '../../base/index.js'
-import type { Status } from '../../env/index.js'
-import { authpb, etcdserverpb } from '../../proto/index.js'
-import { errors } from './error-catalogue.js'
-import { opsConflict } from './txn-conflicts.js'
+import { NO_LEASE } from '../../base/index.ts'
+import type { Status } from '../../env/index.ts'
+import { authpb, etcdserverpb } from '../../proto/index.ts'
+import { errors } from './error-catalogue.ts'
+import { opsConflict } from './txn-conflicts.ts'
 
 const { AlarmAction, AlarmType, SortOrder, SortTarget } = etcdserverpb
 

@@ -1,8 +1,8 @@
 import t from 'tap'
-import { seededRandom, seedsToRun } from '#support/base.js'
-import { Puller } from '#support/api/invoker.js'
-import { etcdserverpb as pb, messageOf, SharedWatchResponse } from '../../proto/index.js'
-import { watchCodec } from './watch.js'
+import { seededRandom, seedsToRun } from '#support/base.ts'
+import { Puller } from '#support/api/invoker.ts'
+import { etcdserverpb as pb, messageOf, SharedWatchResponse } from '../../proto/index.ts'
+import { watchCodec } from './watch.ts'
 
 t.test('watch responses of any size have the bytes of the generated codec', async (t) => {
   for (const seed of seedsToRun(40)) {

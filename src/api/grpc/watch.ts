@@ -18,7 +18,7 @@
 // The hub gives up on a client that reads nothing in two cases: the client keeps sending requests, whose responses pile
 // up (`onOverflow`), or other streams need the memory of its unread responses (`onStalled`).
 
-import type { LentBytes } from '../../base/index.js'
+import type { LentBytes } from '../../base/index.ts'
 import {
   type Caller,
   type CancelCause,
@@ -29,11 +29,11 @@ import {
   type StreamCall,
   type StreamHandler,
   streamMethod,
-} from '../../env/index.js'
-import type { MemberApi, WatchRequests, WatchSink } from '../../member/index.js'
-import { SharedWatchResponse, DirectWatchCodec, etcdserverpb, eventFieldBytes, watchPieces } from '../../proto/index.js'
-import { AUTH_ENABLED } from './anonymous-calls.js'
-import { errors } from './error-catalogue.js'
+} from '../../env/index.ts'
+import type { MemberApi, WatchRequests, WatchSink } from '../../member/index.ts'
+import { SharedWatchResponse, DirectWatchCodec, etcdserverpb, eventFieldBytes, watchPieces } from '../../proto/index.ts'
+import { AUTH_ENABLED } from './anonymous-calls.ts'
+import { errors } from './error-catalogue.ts'
 
 const { WatchService } = etcdserverpb
 

@@ -1,9 +1,9 @@
 // Access checks for HTTP on the client port: the host whitelist, foreign pages, and the headers of CORS.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import type { Logger } from '../../env/index.js'
-import { type TrustedPages, isEncrypted, refusingForeignPages } from './foreign-pages.js'
-import { type HttpHandler, sendError } from './http-handler.js'
+import type { Logger } from '../../env/index.ts'
+import { type TrustedPages, isEncrypted, refusingForeignPages } from './foreign-pages.ts'
+import { type HttpHandler, sendError } from './http-handler.ts'
 
 export interface AccessOptions extends TrustedPages {
   readonly logger: Logger

@@ -1,9 +1,9 @@
 import t from 'tap'
-import { silentLogger } from '../../env/index.js'
-import { type TrustedPages, refusingForeignPages } from './foreign-pages.js'
-import type { HttpHandler } from './http-handler.js'
-import { serve } from '#support/api/http.js'
-import { containing, matches } from '#support/match.js'
+import { silentLogger } from '../../env/index.ts'
+import { type TrustedPages, refusingForeignPages } from './foreign-pages.ts'
+import type { HttpHandler } from './http-handler.ts'
+import { serve } from '#support/api/http.ts'
+import { containing, matches } from '#support/match.ts'
 
 const ok: HttpHandler = (_request, response) => void response.end()
 const TRUSTED: TrustedPages = {

@@ -12,9 +12,9 @@
 // Differs: etcd serves every page.
 
 import type { IncomingMessage } from 'node:http'
-import { isIp, sameIp } from '../../base/index.js'
-import type { Logger, Resolver } from '../../env/index.js'
-import { type HttpHandler, failRequest, sendError } from './http-handler.js'
+import { isIp, sameIp } from '../../base/index.ts'
+import type { Logger, Resolver } from '../../env/index.ts'
+import { type HttpHandler, failRequest, sendError } from './http-handler.ts'
 
 /** Pages that may call a port besides its own. */
 export interface TrustedPages {

@@ -1,13 +1,13 @@
 import { gunzipSync } from 'node:zlib'
 import t from 'tap'
-import { silentLogger } from '../../env/index.js'
-import type { AccessOptions } from './access.js'
-import { type ClientHttpDeps, createClientHandler, createMetricsHandler } from './handlers.js'
-import type { HealthSource } from './health.js'
-import { MetricsRegistry } from '../../telemetry/metrics/metrics-registry.js'
-import { type HttpHandler, notFound } from './http-handler.js'
-import { serve } from '#support/api/http.js'
-import { containing, matches } from '#support/match.js'
+import { silentLogger } from '../../env/index.ts'
+import type { AccessOptions } from './access.ts'
+import { type ClientHttpDeps, createClientHandler, createMetricsHandler } from './handlers.ts'
+import type { HealthSource } from './health.ts'
+import { MetricsRegistry } from '../../telemetry/metrics/metrics-registry.ts'
+import { type HttpHandler, notFound } from './http-handler.ts'
+import { serve } from '#support/api/http.ts'
+import { containing, matches } from '#support/match.ts'
 
 class FakeHealth implements HealthSource {
   active: string[] = []

@@ -1,13 +1,13 @@
 // HTTP handlers of the client port and of --listen-metrics-urls.
 
-import { BUILD, withoutSecrets } from '../../base/index.js'
-import type { Logger } from '../../env/index.js'
-import { type AccessOptions, withHostAndCorsChecks } from './access.js'
-import { refusingForeignPages } from './foreign-pages.js'
-import { type HealthSource, healthPaths } from './health.js'
-import { metricsPage } from './metrics-page.js'
-import { PROFILES_PATH } from './pprof-handler.js'
-import type { MetricsRegistry } from '../../telemetry/metrics/index.js'
+import { BUILD, withoutSecrets } from '../../base/index.ts'
+import type { Logger } from '../../env/index.ts'
+import { type AccessOptions, withHostAndCorsChecks } from './access.ts'
+import { refusingForeignPages } from './foreign-pages.ts'
+import { type HealthSource, healthPaths } from './health.ts'
+import { metricsPage } from './metrics-page.ts'
+import { PROFILES_PATH } from './pprof-handler.ts'
+import type { MetricsRegistry } from '../../telemetry/metrics/index.ts'
 import {
   type HttpHandler,
   type HttpPathHandler,
@@ -21,8 +21,8 @@ import {
   sendJson,
   parseRequestTarget,
   failRequest,
-} from './http-handler.js'
-import type { StatusPageOptions } from './status-page.js'
+} from './http-handler.ts'
+import type { StatusPageOptions } from './status-page.ts'
 
 export interface VersionSource {
   /** Returns the server version as `major.minor.patch`; clients parse it. */
@@ -70,7 +70,7 @@ interface DebugVars {
 const lateStatusPage = (options: StatusPageOptions): HttpPathHandler => {
   let loading: Promise<HttpPathHandler> | undefined
   return (request, response, path) => {
-    loading ??= import('./status-page.js').then(({ openStatusPage }) => openStatusPage(options))
+    loading ??= import('./status-page.ts').then(({ openStatusPage }) => openStatusPage(options))
     loading
       .then(
         (page) => page(request, response, path),

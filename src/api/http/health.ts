@@ -1,9 +1,9 @@
 // /health, /livez and /readyz, for load balancers and orchestrators.
 
 import type { IncomingMessage } from 'node:http'
-import { errorText } from '../../base/index.js'
-import type { Counter, Gauge, Logger } from '../../env/index.js'
-import type { MetricsRegistry } from '../../telemetry/metrics/index.js'
+import { errorText } from '../../base/index.ts'
+import type { Counter, Gauge, Logger } from '../../env/index.ts'
+import type { MetricsRegistry } from '../../telemetry/metrics/index.ts'
 import {
   type HttpHandler,
   goJson,
@@ -13,7 +13,7 @@ import {
   sendText,
   parseRequestTarget,
   failRequest,
-} from './http-handler.js'
+} from './http-handler.ts'
 
 /** The member, as seen by the health checks. Failed reads reject; the client gets the error's message. */
 export interface HealthSource {

@@ -1,7 +1,7 @@
 // Responses in the form of Go's HTTP library, which etcd's clients know.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { asError } from '../../base/index.js'
+import { asError } from '../../base/index.ts'
 
 export type HttpHandler = (request: IncomingMessage, response: ServerResponse) => void
 

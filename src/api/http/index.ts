@@ -1,5 +1,5 @@
-export { type AccessOptions } from './access.js'
-export { refusingForeignPages } from './foreign-pages.js'
+export { type AccessOptions } from './access.ts'
+export { refusingForeignPages } from './foreign-pages.ts'
 export {
   type ClientHttpDeps,
   type MonitoringDeps,
@@ -7,11 +7,11 @@ export {
   createClientHandler,
   createMetricsHandler,
   createWaitingHandler,
-} from './handlers.js'
-export { type HealthSource } from './health.js'
-export { metricsPage } from './metrics-page.js'
-export { type PeerHttpDeps, createPeerHandler } from './peer-handler.js'
-export { PROFILES_PATH, PprofHandler } from './pprof-handler.js'
+} from './handlers.ts'
+export { type HealthSource } from './health.ts'
+export { metricsPage } from './metrics-page.ts'
+export { type PeerHttpDeps, createPeerHandler } from './peer-handler.ts'
+export { PROFILES_PATH, PprofHandler } from './pprof-handler.ts'
 export {
   type HttpHandler,
   type HttpPathHandler,
@@ -23,4 +23,4 @@ export {
   sendError,
   sendSniffableText,
   sendJson,
-} from './http-handler.js'
+} from './http-handler.ts'

@@ -1,8 +1,8 @@
 import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
-import { errorText } from '../../base/index.js'
-import { METRICS_CONTENT_TYPE, type MetricsRegistry } from '../../telemetry/metrics/index.js'
-import { type HttpHandler, send, sendError, failRequest } from './http-handler.js'
+import { errorText } from '../../base/index.ts'
+import { METRICS_CONTENT_TYPE, type MetricsRegistry } from '../../telemetry/metrics/index.ts'
+import { type HttpHandler, send, sendError, failRequest } from './http-handler.ts'
 
 const CODES = ['200', '500', '503'] as const
 

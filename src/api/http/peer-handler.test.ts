@@ -1,12 +1,12 @@
 import { request as httpRequest } from 'node:http'
 import t from 'tap'
-import { type LeaseId, type MemberId, clusterId, leaseId, memberId } from '../../base/index.js'
-import { type Caller, type Status, silentLogger } from '../../env/index.js'
-import type { LeaseTimeToLive, ResultWaiter } from '../../member/index.js'
-import { type MemberRecord, errors, etcdserverpb } from '../../proto/index.js'
-import { type PeerHttpDeps, createPeerHandler } from './peer-handler.js'
-import { type Ask, serve } from '#support/api/http.js'
-import { matches } from '#support/match.js'
+import { type LeaseId, type MemberId, clusterId, leaseId, memberId } from '../../base/index.ts'
+import { type Caller, type Status, silentLogger } from '../../env/index.ts'
+import type { LeaseTimeToLive, ResultWaiter } from '../../member/index.ts'
+import { type MemberRecord, errors, etcdserverpb } from '../../proto/index.ts'
+import { type PeerHttpDeps, createPeerHandler } from './peer-handler.ts'
+import { type Ask, serve } from '#support/api/http.ts'
+import { matches } from '#support/match.ts'
 
 const VOTER: MemberRecord = {
   id: memberId(10276657743932975437n),

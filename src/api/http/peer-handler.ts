@@ -2,12 +2,12 @@
 // server/etcdserver/api/etcdhttp/peer.go, server/lease/leasehttp/http.go, server/etcdserver/corrupt.go).
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { type LeaseId, type MemberId, type Origin, bytesOfKey, hexId, memberId } from '../../base/index.js'
-import type { Logger, Status } from '../../env/index.js'
-import type { HashKvResponse, MemberApi, MembersOutcome } from '../../member/index.js'
-import { type MemberRecord, encodeMemberJson, errors, etcdserverpb, leasepb } from '../../proto/index.js'
-import { type VersionSource, versionHandler } from './handlers.js'
-import { withTimeout } from './health.js'
+import { type LeaseId, type MemberId, type Origin, bytesOfKey, hexId, memberId } from '../../base/index.ts'
+import type { Logger, Status } from '../../env/index.ts'
+import type { HashKvResponse, MemberApi, MembersOutcome } from '../../member/index.ts'
+import { type MemberRecord, encodeMemberJson, errors, etcdserverpb, leasepb } from '../../proto/index.ts'
+import { type VersionSource, versionHandler } from './handlers.ts'
+import { withTimeout } from './health.ts'
 import {
   type Headers,
   type HttpHandler,
@@ -21,7 +21,7 @@ import {
   sendJson,
   parseRequestTarget,
   failRequest,
-} from './http-handler.js'
+} from './http-handler.ts'
 
 export interface PeerHttpDeps {
   readonly versions: VersionSource

@@ -1,11 +1,11 @@
 import { connect } from 'node:net'
 import t, { type Test } from 'tap'
-import { serve } from '#support/api/http.js'
-import { seededRandom, until } from '#support/base.js'
-import { HandClock } from '#support/env.js'
-import { matches } from '#support/match.js'
-import { type ProfileKind, type Profiler, type ProfileRecording, silentLogger } from '../../env/index.js'
-import { PprofHandler } from './pprof-handler.js'
+import { serve } from '#support/api/http.ts'
+import { seededRandom, until } from '#support/base.ts'
+import { HandClock } from '#support/env.ts'
+import { matches } from '#support/match.ts'
+import { type ProfileKind, type Profiler, type ProfileRecording, silentLogger } from '../../env/index.ts'
+import { PprofHandler } from './pprof-handler.ts'
 
 class FakeProfiler implements Profiler {
   readonly clock = new HandClock({ turns: 'process' })

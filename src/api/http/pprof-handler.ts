@@ -5,8 +5,8 @@
 // quorum.
 
 import type { ServerResponse } from 'node:http'
-import { type Clock, type Logger, type ProfileKind, type Profiler, sleep } from '../../env/index.js'
-import { type Headers, type HttpHandler, onlyGet, send, sendError, parseRequestTarget } from './http-handler.js'
+import { type Clock, type Logger, type ProfileKind, type Profiler, sleep } from '../../env/index.ts'
+import { type Headers, type HttpHandler, onlyGet, send, sendError, parseRequestTarget } from './http-handler.ts'
 
 export interface ProfilesOptions {
   readonly loadProfiler: () => Promise<Profiler>

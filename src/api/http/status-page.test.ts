@@ -1,5 +1,5 @@
 import t from 'tap'
-import { contentSecurityPolicy } from './status-page.js'
+import { contentSecurityPolicy } from './status-page.ts'
 
 t.test('the page may connect to members, and no URL can end the directive', async (t) => {
   const connections = (...urls: string[]): string | undefined =>

@@ -5,10 +5,10 @@ import { existsSync } from 'node:fs'
 import { readFile, readdir } from 'node:fs/promises'
 import { extname } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { embeddedFiles } from '../../base/index.js'
-import type { Logger } from '../../env/index.js'
-import type { ChartHistory } from '../../telemetry/metrics/index.js'
-import { type HttpPathHandler, notFound, send, sendError } from './http-handler.js'
+import { embeddedFiles } from '../../base/index.ts'
+import type { Logger } from '../../env/index.ts'
+import type { ChartHistory } from '../../telemetry/metrics/index.ts'
+import { type HttpPathHandler, notFound, send, sendError } from './http-handler.ts'
 
 export interface StatusPageOptions {
   readonly logger: Logger

@@ -1,8 +1,8 @@
 // Streams whose callers are identified for each request, some of them later than others.
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { ANONYMOUS, type Caller, type Status, type StreamHandler } from '../../env/index.js'
-import { AuthenticatingStream, WAITING_REQUESTS_MAX } from './authenticating-stream.js'
+import { matches } from '#support/match.ts'
+import { ANONYMOUS, type Caller, type Status, type StreamHandler } from '../../env/index.ts'
+import { AuthenticatingStream, WAITING_REQUESTS_MAX } from './authenticating-stream.ts'
 
 const user = (name: string): Caller => ({ kind: 'user', name, authRevision: 1 })
 const nameOf = (caller: Caller | undefined): string => (caller?.kind === 'user' ? caller.name : (caller?.kind ?? '-'))

@@ -2,7 +2,7 @@
 // and authentication is enabled or disabled. Requests reach the service in order; one whose caller takes long to
 // identify delays those after it.
 
-import { type CancelCause, type Caller, Code, type Status, type StreamHandler } from '../../env/index.js'
+import { type CancelCause, type Caller, Code, type Status, type StreamHandler } from '../../env/index.ts'
 
 /** Access to the current caller of a stream. */
 export interface StreamIdentity {

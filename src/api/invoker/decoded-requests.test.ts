@@ -1,7 +1,7 @@
 import t from 'tap'
-import { type Caller, type ServerCall, UNKNOWN } from '../../env/index.js'
-import { DecodedRequests, type LongRequest } from './decoded-requests.js'
-import { HandClock } from '#support/env.js'
+import { type Caller, type ServerCall, UNKNOWN } from '../../env/index.ts'
+import { DecodedRequests, type LongRequest } from './decoded-requests.ts'
+import { HandClock } from '#support/env.ts'
 
 const CALL: ServerCall = { metadata: { get: () => undefined }, peer: '', deadlineMs: undefined }
 

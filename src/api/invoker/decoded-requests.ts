@@ -4,8 +4,8 @@
 //      while, and the request reserves nothing meanwhile: made-up tokens would keep others waiting.
 //   2. It reserves `Codec.decodedBytes`, until it is answered.
 
-import type { Caller, Clock, ServerCall } from '../../env/index.js'
-import { type LargeRequest, LargeRequestLimiter } from './large-requests.js'
+import type { Caller, Clock, ServerCall } from '../../env/index.ts'
+import { type LargeRequest, LargeRequestLimiter } from './large-requests.ts'
 
 /** Memory for the decoded lists of all requests. Further requests wait, and one that needs more runs alone. */
 const DECODED_BYTES_MAX = 16 * 1024 * 1024

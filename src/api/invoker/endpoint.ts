@@ -1,6 +1,6 @@
 // Maps the paths of all methods to their handlers.
 
-import { invariant } from '../../base/index.js'
+import { invariant } from '../../base/index.ts'
 import type {
   ResponseWatcher,
   Method,
@@ -9,7 +9,7 @@ import type {
   Service,
   StreamMethod,
   UnaryMethod,
-} from '../../env/index.js'
+} from '../../env/index.ts'
 
 interface EndpointOf<M extends Method> {
   readonly method: M

@@ -1,4 +1,4 @@
-export { type Endpoint, type StreamEndpoint, type UnaryEndpoint, isUnary } from './endpoint.js'
+export { type Endpoint, type StreamEndpoint, type UnaryEndpoint, isUnary } from './endpoint.ts'
 export {
   Invoker,
   type CallRedirector,
@@ -6,12 +6,12 @@ export {
   type AdapterUnaryCall,
   type InvokerOptions,
   NOT_STARTED,
-} from './invoker.js'
-export type { LongRequest } from './decoded-requests.js'
-export { type LargeRequest, LargeRequestLimiter, UPLOAD_MS } from './large-requests.js'
-export type { LargeResponseReceiver } from './large-response.js'
-export { CANCELED, CallFailed, type LocalCallOptions } from './local-call.js'
-export { LocalChannel, type MethodDescriptor } from './local-channel.js'
-export { type LocalClientStream, LocalStream } from './local-stream.js'
-export { LocalUnary } from './local-unary.js'
-export { SourceReader } from './source-reader.js'
+} from './invoker.ts'
+export type { LongRequest } from './decoded-requests.ts'
+export { type LargeRequest, LargeRequestLimiter, UPLOAD_MS } from './large-requests.ts'
+export type { LargeResponseReceiver } from './large-response.ts'
+export { CANCELED, CallFailed, type LocalCallOptions } from './local-call.ts'
+export { LocalChannel, type MethodDescriptor } from './local-channel.ts'
+export { type LocalClientStream, LocalStream } from './local-stream.ts'
+export { LocalUnary } from './local-unary.ts'
+export { SourceReader } from './source-reader.ts'

@@ -32,10 +32,10 @@ import {
   type Edge,
   NO_EDGE,
   asFatal,
-} from '../../env/index.js'
-import { type Endpoint, type StreamEndpoint, type UnaryEndpoint, endpointsByPath } from './endpoint.js'
-import { AuthenticatingStream } from './authenticating-stream.js'
-import { DecodedRequests } from './decoded-requests.js'
+} from '../../env/index.ts'
+import { type Endpoint, type StreamEndpoint, type UnaryEndpoint, endpointsByPath } from './endpoint.ts'
+import { AuthenticatingStream } from './authenticating-stream.ts'
+import { DecodedRequests } from './decoded-requests.ts'
 
 /** `startedMs` of a call that has not reached a service. */
 export const NOT_STARTED = -1

@@ -7,7 +7,7 @@
 //
 // Rejected: pausing the socket. Small requests, pings and window updates would wait behind the large ones.
 
-import type { MemoryAllowance, Clock, Timer } from '../../env/index.js'
+import type { MemoryAllowance, Clock, Timer } from '../../env/index.ts'
 
 /** Time after which a large request that is still incomplete loses its reserved memory to waiting requests. */
 export const UPLOAD_MS = 1000

@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
-import { type SeededRandom, seededRandom, seedsToRun } from '#support/base.js'
+import { type SeededRandom, seededRandom, seedsToRun } from '#support/base.ts'
 import {
   Code,
   type Codec,
@@ -11,14 +11,14 @@ import {
   streamMethod,
   unaryMethod,
   TURN_MS,
-} from '../../env/index.js'
-import { HandClock } from '#support/env.js'
-import { etcdserverpb } from '../../proto/index.js'
-import { Invoker } from './invoker.js'
-import type { CallFailed } from './local-call.js'
-import { LocalChannel } from './local-channel.js'
-import { PART_BYTES } from './part-decoder.js'
-import { ProbeSource } from '#support/api/invoker.js'
+} from '../../env/index.ts'
+import { HandClock } from '#support/env.ts'
+import { etcdserverpb } from '../../proto/index.ts'
+import { Invoker } from './invoker.ts'
+import type { CallFailed } from './local-call.ts'
+import { LocalChannel } from './local-channel.ts'
+import { PART_BYTES } from './part-decoder.ts'
+import { ProbeSource } from '#support/api/invoker.ts'
 
 const { RangeResponse, ResponseOp, TxnResponse, TxnResponseCodec } = etcdserverpb
 const SERVICE = { name: 'T' }

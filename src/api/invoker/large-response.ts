@@ -9,9 +9,9 @@ import {
   type Status,
   type Steps,
   type TaskQueue,
-} from '../../env/index.js'
-import { PART_BYTES, PartDecoder, PartJoiner, type PartReceiver } from './part-decoder.js'
-import { type PullListener, SourceReader } from './source-reader.js'
+} from '../../env/index.ts'
+import { PART_BYTES, PartDecoder, PartJoiner, type PartReceiver } from './part-decoder.ts'
+import { type PullListener, SourceReader } from './source-reader.ts'
 
 /** Takes a large response part by part, instead of the whole message. */
 export interface LargeResponseReceiver extends PartReceiver {

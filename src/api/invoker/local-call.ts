@@ -1,8 +1,8 @@
 // Common part of calls from inside the process: their origin, cancellation and deadline.
 
-import type { ServerCall, CallMetadata, CancelCause, Caller, Clock, Status, Timer, Requester } from '../../env/index.js'
-import { ANONYMOUS, Code } from '../../env/index.js'
-import { NOT_STARTED } from './invoker.js'
+import type { ServerCall, CallMetadata, CancelCause, Caller, Clock, Status, Timer, Requester } from '../../env/index.ts'
+import { ANONYMOUS, Code } from '../../env/index.ts'
+import { NOT_STARTED } from './invoker.ts'
 
 /** Longest delay of a timer; later deadlines need several. */
 const TIMER_MS_MAX = 2 ** 31 - 1

@@ -13,14 +13,14 @@ import {
   type UnaryCall,
   streamMethod,
   unaryMethod,
-} from '../../env/index.js'
-import { HandClock } from '#support/env.js'
-import { matches } from '#support/match.js'
-import { Invoker } from './invoker.js'
-import { CallFailed } from './local-call.js'
-import { LocalChannel } from './local-channel.js'
-import { LocalStream } from './local-stream.js'
-import { LocalUnary } from './local-unary.js'
+} from '../../env/index.ts'
+import { HandClock } from '#support/env.ts'
+import { matches } from '#support/match.ts'
+import { Invoker } from './invoker.ts'
+import { CallFailed } from './local-call.ts'
+import { LocalChannel } from './local-channel.ts'
+import { LocalStream } from './local-stream.ts'
+import { LocalUnary } from './local-unary.ts'
 
 const text: Codec<string> = {
   decode: (bytes, start, end) => Buffer.from(bytes.subarray(start, end)).toString(),

@@ -1,12 +1,12 @@
 // Calls services from code of the same process: an adapter around an `Invoker`, like the gRPC transport. The generated
 // method descriptors determine the types of the messages.
 
-import { type Clock, Code, type Codec, type Method, type Status } from '../../env/index.js'
-import { isUnary } from './endpoint.js'
-import type { Invoker } from './invoker.js'
-import { CallFailed, type LocalCallOptions } from './local-call.js'
-import { type LocalClientStream, LocalStream, type StreamReceiver } from './local-stream.js'
-import { LocalUnary } from './local-unary.js'
+import { type Clock, Code, type Codec, type Method, type Status } from '../../env/index.ts'
+import { isUnary } from './endpoint.ts'
+import type { Invoker } from './invoker.ts'
+import { CallFailed, type LocalCallOptions } from './local-call.ts'
+import { type LocalClientStream, LocalStream, type StreamReceiver } from './local-stream.ts'
+import { LocalUnary } from './local-unary.ts'
 
 interface ServiceName {
   readonly name: string

@@ -5,7 +5,7 @@
 // told to stop, and to continue when all of them were taken. A stream that its service has ended stays open for
 // deadline and signal until its large messages are delivered.
 
-import { RingQueue } from '../../base/index.js'
+import { RingQueue } from '../../base/index.ts'
 import {
   type CancelCause,
   type Clock,
@@ -14,17 +14,17 @@ import {
   type StreamHandler,
   closeSource,
   sizeOfPart,
-} from '../../env/index.js'
-import type { StreamEndpoint } from './endpoint.js'
-import type { AdapterStreamCall, Invoker } from './invoker.js'
+} from '../../env/index.ts'
+import type { StreamEndpoint } from './endpoint.ts'
+import type { AdapterStreamCall, Invoker } from './invoker.ts'
 import {
   type LargeResponseOwner,
   type LargeResponseReceiver,
   LargeResponse,
   WholeMessageReceiver,
   encodeToBytesOrSource,
-} from './large-response.js'
-import { CANCELED, LocalCall, type LocalCallOptions, OK } from './local-call.js'
+} from './large-response.ts'
+import { CANCELED, LocalCall, type LocalCallOptions, OK } from './local-call.ts'
 
 /** Buffered bytes above which the service has to stop; the same as for a connection. */
 const HIGH_WATER_BYTES = 1024 * 1024

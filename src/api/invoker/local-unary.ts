@@ -8,17 +8,17 @@ import {
   type Requester,
   closeSource,
   sizeOfPart,
-} from '../../env/index.js'
-import type { UnaryEndpoint } from './endpoint.js'
-import type { AdapterUnaryCall, Invoker } from './invoker.js'
+} from '../../env/index.ts'
+import type { UnaryEndpoint } from './endpoint.ts'
+import type { AdapterUnaryCall, Invoker } from './invoker.ts'
 import {
   type LargeResponseOwner,
   type LargeResponseReceiver,
   LargeResponse,
   WholeMessageReceiver,
   encodeToBytesOrSource,
-} from './large-response.js'
-import { CallFailed, LocalCall, type LocalCallOptions, OK } from './local-call.js'
+} from './large-response.ts'
+import { CallFailed, LocalCall, type LocalCallOptions, OK } from './local-call.ts'
 
 /** Receives the result once, possibly before `start` returns. */
 export interface UnaryReceiver {

@@ -5,8 +5,8 @@
 // the enclosing fields, and then decoded. To learn whether a field is a nested message or plain bytes, the decoder lets
 // the codec decode that field with empty content. A "record" is the decoded object of a message.
 
-import { EMPTY_BYTES, invariant, readVarint } from '../../base/index.js'
-import type { Codec } from '../../env/index.js'
+import { EMPTY_BYTES, invariant, readVarint } from '../../base/index.ts'
+import type { Codec } from '../../env/index.ts'
 
 export type Fields = Record<string, unknown>
 

@@ -1,8 +1,8 @@
 import t from 'tap'
-import { ProbeSource, Puller } from '#support/api/invoker.js'
-import { seededRandom, seedsToRun } from '#support/base.js'
-import { matches } from '#support/match.js'
-import { type BlockGenerator, closeSource, Code, joinParts, createMessageSource } from '../../env/index.js'
+import { ProbeSource, Puller } from '#support/api/invoker.ts'
+import { seededRandom, seedsToRun } from '#support/base.ts'
+import { matches } from '#support/match.ts'
+import { type BlockGenerator, closeSource, Code, joinParts, createMessageSource } from '../../env/index.ts'
 
 const FAILED = { code: Code.unavailable, message: 'failed' }
 

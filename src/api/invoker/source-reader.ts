@@ -1,8 +1,8 @@
 // The consumer's side of a `MessageSource`: runs its generator one pull at a time, keeps the pulled bytes until they
 // are taken, and closes the source.
 
-import { BLOCK_BYTES, EMPTY_BYTES, type PooledBytes, RingQueue } from '../../base/index.js'
-import { closeSource, Code, type MessageSource, type Status } from '../../env/index.js'
+import { BLOCK_BYTES, EMPTY_BYTES, type PooledBytes, RingQueue } from '../../base/index.ts'
+import { closeSource, Code, type MessageSource, type Status } from '../../env/index.ts'
 
 /** Receives the result of each pull, possibly before `pull` returns. It is not called after `close`. */
 export interface PullListener {

@@ -1,7 +1,7 @@
 // Frames the messages of a stream as HTTP/1.1 chunks, one for each message as in etcd: clients such as etcd3gw parse
 // chunk by chunk. A chunk begins with its length, so the parts of a large message are gathered until it is complete.
 
-import type { MemoryAllowance } from '../../env/index.js'
+import type { MemoryAllowance } from '../../env/index.ts'
 
 /** Memory limit, shared by all streams, for large messages that are buffered until they are complete. */
 export interface ChunkBufferBudget {

@@ -1,8 +1,8 @@
 // Responses to failed calls: HTTP status and JSON body, as in the gateway of etcd 3.7.
 
 import { STATUS_CODES } from 'node:http'
-import { Code, type Status } from '../../env/index.js'
-import { escapeHtml } from '../../proto/json/index.js'
+import { Code, type Status } from '../../env/index.ts'
+import { escapeHtml } from '../../proto/json/index.ts'
 
 /** HTTP status by gRPC code. */
 const HTTP_STATUS: Readonly<Record<Code, number>> = {

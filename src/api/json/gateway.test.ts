@@ -1,12 +1,12 @@
 import type { ServerResponse } from 'node:http'
 import t from 'tap'
-import { runSeed, seededRandom, until } from '#support/base.js'
-import { Code } from '../../env/index.js'
-import { FAR_MS, HandClock } from '#support/env.js'
-import { systemClock } from '../../host/index.js'
-import { etcdserverpb } from '../../proto/index.js'
-import { HttpServer } from '../../net/index.js'
-import { REQUEST_BYTES_MAX, type HarnessDeps, GatewayHarness, requestHead } from '#support/api/json.js'
+import { runSeed, seededRandom, until } from '#support/base.ts'
+import { Code } from '../../env/index.ts'
+import { FAR_MS, HandClock } from '#support/env.ts'
+import { systemClock } from '../../host/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
+import { HttpServer } from '../../net/index.ts'
+import { REQUEST_BYTES_MAX, type HarnessDeps, GatewayHarness, requestHead } from '#support/api/json.ts'
 
 const shell: HarnessDeps = {
   clock: systemClock,

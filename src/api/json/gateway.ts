@@ -1,18 +1,18 @@
 // The JSON gateway: converts HTTP requests under /v3/ to calls of the gRPC services.
 
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
-import type { Invoker } from '../invoker/index.js'
-import type { MemoryAllowance, ServerCall, Clock, Status } from '../../env/index.js'
-import { type GatewayRoute, gatewayRoutes } from '../../proto/json/index.js'
-import type { ChunkBufferBudget } from './chunks.js'
-import { type ErrorForm, errorFormFor, failureJson, routingFailures } from './failures.js'
-import { HttpResponseSink } from './http-response-sink.js'
-import { PipelinedRequestQueue } from './pipelined-request-queue.js'
-import { type CallSetup, type PartialRequestBudget, JsonCall } from './json-call.js'
-import { GATEWAY_LIMITS } from './limits.js'
-import { HttpCallContext, parseDeadline } from './origin.js'
-import type { JsonResponseSink } from './json-response-sink.js'
-import { Websockets, isUpgradeRequest } from './websockets.js'
+import type { Invoker } from '../invoker/index.ts'
+import type { MemoryAllowance, ServerCall, Clock, Status } from '../../env/index.ts'
+import { type GatewayRoute, gatewayRoutes } from '../../proto/json/index.ts'
+import type { ChunkBufferBudget } from './chunks.ts'
+import { type ErrorForm, errorFormFor, failureJson, routingFailures } from './failures.ts'
+import { HttpResponseSink } from './http-response-sink.ts'
+import { PipelinedRequestQueue } from './pipelined-request-queue.ts'
+import { type CallSetup, type PartialRequestBudget, JsonCall } from './json-call.ts'
+import { GATEWAY_LIMITS } from './limits.ts'
+import { HttpCallContext, parseDeadline } from './origin.ts'
+import type { JsonResponseSink } from './json-response-sink.ts'
+import { Websockets, isUpgradeRequest } from './websockets.ts'
 
 export interface GatewayOptions {
   readonly invoker: Invoker

@@ -1,12 +1,12 @@
 // Writes responses over HTTP as fast as the client reads them.
 
 import type { ServerResponse } from 'node:http'
-import { splitBytes } from '../../base/index.js'
-import { type Clock, Code, type Status } from '../../env/index.js'
-import { type ChunkBufferBudget, HttpChunkFramer } from './chunks.js'
-import { toHttpStatus } from './failures.js'
-import { GATEWAY_LIMITS } from './limits.js'
-import type { JsonResponseSink } from './json-response-sink.js'
+import { splitBytes } from '../../base/index.ts'
+import { type Clock, Code, type Status } from '../../env/index.ts'
+import { type ChunkBufferBudget, HttpChunkFramer } from './chunks.ts'
+import { toHttpStatus } from './failures.ts'
+import { GATEWAY_LIMITS } from './limits.ts'
+import type { JsonResponseSink } from './json-response-sink.ts'
 
 const JSON_TYPE = { 'Content-Type': 'application/json' } as const
 /** Headers of a successful response. etcd's gateway also passes on gRPC's content type, so we do too. */

@@ -1,3 +1,3 @@
-export { errorFormFor, failureJson } from './failures.js'
-export { Gateway, type GatewayOptions } from './gateway.js'
-export { GATEWAY_LIMITS } from './limits.js'
+export { errorFormFor, failureJson } from './failures.ts'
+export { Gateway, type GatewayOptions } from './gateway.ts'
+export { GATEWAY_LIMITS } from './limits.ts'

@@ -9,11 +9,11 @@ import {
   LocalStream,
   LocalUnary,
   isUnary,
-} from '../invoker/index.js'
-import { type Clock, Code } from '../../env/index.js'
-import { type GatewayRoute, escapeHtml } from '../../proto/json/index.js'
-import { type ErrorForm, failureJson, streamFailureJson } from './failures.js'
-import type { JsonResponseSink } from './json-response-sink.js'
+} from '../invoker/index.ts'
+import { type Clock, Code } from '../../env/index.ts'
+import { type GatewayRoute, escapeHtml } from '../../proto/json/index.ts'
+import { type ErrorForm, failureJson, streamFailureJson } from './failures.ts'
+import type { JsonResponseSink } from './json-response-sink.ts'
 
 export interface InvocationSetup {
   readonly invoker: Invoker

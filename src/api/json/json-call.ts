@@ -1,12 +1,12 @@
 // One JSON call: parses requests from the received text and converts them to gRPC messages. From there they take the
 // same path as requests of gRPC clients.
 
-import { CallFailed, type LongRequest } from '../invoker/index.js'
-import { type Caller, type MemoryAllowance, Code, type Status } from '../../env/index.js'
-import { EMPTY_OBJECT, JsonReader, JsonRefused, type JsonValue } from '../../proto/json/index.js'
-import { failureJson } from './failures.js'
-import { type Invocation, type InvocationSetup, startInvocation } from './invocation.js'
-import { GATEWAY_LIMITS } from './limits.js'
+import { CallFailed, type LongRequest } from '../invoker/index.ts'
+import { type Caller, type MemoryAllowance, Code, type Status } from '../../env/index.ts'
+import { EMPTY_OBJECT, JsonReader, JsonRefused, type JsonValue } from '../../proto/json/index.ts'
+import { failureJson } from './failures.ts'
+import { type Invocation, type InvocationSetup, startInvocation } from './invocation.ts'
+import { GATEWAY_LIMITS } from './limits.ts'
 
 /** Requests up to this size are accepted even while memory is short, because they may be the ones that free memory. */
 const SMALL_REQUEST_BYTES = 64 * 1024

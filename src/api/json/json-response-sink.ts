@@ -1,6 +1,6 @@
 // The interface through which a JSON call writes its responses, to HTTP or to a websocket.
 
-import type { Status } from '../../env/index.js'
+import type { Status } from '../../env/index.ts'
 
 export interface JsonResponseSink {
   /** Bytes that the client's socket has not taken. */

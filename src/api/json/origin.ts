@@ -1,7 +1,7 @@
 // Converts the headers of an HTTP request to the caller, metadata and deadline of a call.
 
 import type { IncomingHttpHeaders } from 'node:http'
-import { type ServerCall, type CallMetadata, type Clock, Code, type Status } from '../../env/index.js'
+import { type ServerCall, type CallMetadata, type Clock, Code, type Status } from '../../env/index.ts'
 
 const METADATA_PREFIX = 'grpc-metadata-'
 /** Marks a call that came through the gateway: its caller is not identified by a certificate. */

@@ -1,7 +1,7 @@
 // Serves pipelined requests of a connection one after the other, so that a read sees the write before it.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { GATEWAY_LIMITS } from './limits.js'
+import { GATEWAY_LIMITS } from './limits.ts'
 
 export class PipelinedRequestQueue {
   /** Number of requests that wait, by connection. */

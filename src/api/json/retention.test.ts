@@ -7,11 +7,11 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import t from 'tap'
 import { WebSocket } from 'ws'
-import { type HarnessDeps, GatewayHarness, requestHead } from '#support/api/json.js'
-import { FAR_MS } from '#support/env.js'
-import { systemClock } from '../../host/index.js'
-import { HttpServer } from '../../net/index.js'
-import { JsonReader } from '../../proto/json/index.js'
+import { type HarnessDeps, GatewayHarness, requestHead } from '#support/api/json.ts'
+import { FAR_MS } from '#support/env.ts'
+import { systemClock } from '../../host/index.ts'
+import { HttpServer } from '../../net/index.ts'
+import { JsonReader } from '../../proto/json/index.ts'
 
 setFlagsFromString('--expose-gc')
 const collect = runInNewContext('gc') as () => void

@@ -1,11 +1,11 @@
 import t from 'tap'
 import { WebSocket } from 'ws'
-import { Code } from '../../env/index.js'
-import { FAR_MS } from '#support/env.js'
-import { systemClock } from '../../host/index.js'
-import { etcdserverpb } from '../../proto/index.js'
-import { HttpServer } from '../../net/index.js'
-import { type HarnessDeps, GatewayHarness } from '#support/api/json.js'
+import { Code } from '../../env/index.ts'
+import { FAR_MS } from '#support/env.ts'
+import { systemClock } from '../../host/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
+import { HttpServer } from '../../net/index.ts'
+import { type HarnessDeps, GatewayHarness } from '#support/api/json.ts'
 
 const shell: HarnessDeps = {
   clock: systemClock,

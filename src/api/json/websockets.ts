@@ -4,9 +4,9 @@
 
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
 import type { WebSocket, WebSocketServer } from 'ws'
-import type { Clock } from '../../env/index.js'
-import { GATEWAY_LIMITS } from './limits.js'
-import type { JsonResponseSink } from './json-response-sink.js'
+import type { Clock } from '../../env/index.ts'
+import { GATEWAY_LIMITS } from './limits.ts'
+import type { JsonResponseSink } from './json-response-sink.ts'
 
 const NOTHING = Buffer.alloc(0)
 const LINE_END = Buffer.from('\n')

@@ -10,9 +10,9 @@ export {
   parseDismissal,
   parseReport,
   reportText,
-} from './archiver-report.js'
-export { parseJournal } from './journal.js'
-export { type MemberProblem, QUOTA_WARNING_RATIO, memberProblem, problemsFrom, refusesWrites } from './problems.js'
-export { type BackupState, type ProblemsAndBackup, backupLines, clusterProblems } from './summary.js'
-export { type WitnessReport, isPairWithWitness, outlastsPartner, witnessTexts } from './witness.js'
-export { type Release, bytesText, durationText, versionText } from './words.js'
+} from './archiver-report.ts'
+export { parseJournal } from './journal.ts'
+export { type MemberProblem, QUOTA_WARNING_RATIO, memberProblem, problemsFrom, refusesWrites } from './problems.ts'
+export { type BackupState, type ProblemsAndBackup, backupLines, clusterProblems } from './summary.ts'
+export { type WitnessReport, isPairWithWitness, outlastsPartner, witnessTexts } from './witness.ts'
+export { type Release, bytesText, durationText, versionText } from './words.ts'

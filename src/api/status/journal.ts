@@ -1,8 +1,8 @@
 // Parses a member's /quorate/journal, for `quorate status` and the status page.
 
-import { type JsonFields, recordOf } from '../../base/json-fields.js'
-import { parseProblemsAndBackup } from './summary.js'
-import { parseWitness } from './witness.js'
+import { type JsonFields, recordOf } from '../../base/json-fields.ts'
+import { parseProblemsAndBackup } from './summary.ts'
+import { parseWitness } from './witness.ts'
 
 const listOf = (value: unknown): JsonFields[] => (Array.isArray(value) ? value.map(recordOf) : [])
 

@@ -5,7 +5,7 @@
 // and the status page can detect them for members that list no problems themselves. The other problems are detected in
 // the modules that they concern.
 
-import { bytesText } from './words.js'
+import { bytesText } from './words.ts'
 
 export interface MemberProblem {
   /** Stable name, for programs. */

@@ -1,9 +1,9 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { parseReport, reportText } from './archiver-report.js'
-import { parseJournal } from './journal.js'
-import { memberProblem, problemsFrom } from './problems.js'
-import { backupLines, clusterProblems, parseProblemsAndBackup } from './summary.js'
+import { seededRandom } from '#support/base.ts'
+import { parseReport, reportText } from './archiver-report.ts'
+import { parseJournal } from './journal.ts'
+import { memberProblem, problemsFrom } from './problems.ts'
+import { backupLines, clusterProblems, parseProblemsAndBackup } from './summary.ts'
 
 t.test('finds problems in the facts that older members report', async (t) => {
   for (const [facts, names] of [

@@ -1,9 +1,9 @@
 // Combines the members' reports on their problems and on the backup, for `quorate status` and the status page.
 
-import { type JsonFields, recordOf } from '../../base/json-fields.js'
-import { isDismissed } from './archiver-report.js'
-import type { MemberProblem } from './problems.js'
-import { durationText } from './words.js'
+import { type JsonFields, recordOf } from '../../base/json-fields.ts'
+import { isDismissed } from './archiver-report.ts'
+import type { MemberProblem } from './problems.ts'
+import { durationText } from './words.ts'
 
 interface ArchiveState {
   readonly id: string

@@ -1,6 +1,6 @@
 // Combines the members' reports on the witness, for `quorate status` and the status page.
 
-import { recordOf } from '../../base/json-fields.js'
+import { recordOf } from '../../base/json-fields.ts'
 
 /** One member's view, from its /quorate/journal. */
 export interface WitnessReport {

@@ -1,8 +1,8 @@
 // Access to the data: the sign-in form when authentication is on, and explanations of refusals.
 
-import { inputById, elementById, setText } from './dom.js'
-import { type GatewayClient, GatewayRefused } from './gateway.js'
-import type { PageModel } from './page-model.js'
+import { inputById, elementById, setText } from './dom.ts'
+import { type GatewayClient, GatewayRefused } from './gateway.ts'
+import type { PageModel } from './page-model.ts'
 
 /** The member's refusal of a client certificate with a common name, while authentication is on. */
 const NAMED_CERTIFICATE = /^CommonName of client/

@@ -1,6 +1,6 @@
 // A small line chart of the last hour.
 
-import { element, setText } from './dom.js'
+import { element, setText } from './dom.ts'
 
 /** Time spans of the axis, which grows with the available data. */
 const SPANS_MIN = [1, 2, 5, 15, 60]

@@ -1,11 +1,11 @@
 // The tables of the busiest clients and keys.
 
-import type { Load } from './clients.js'
-import { type DomRow, DomRows, element, elementById, setText } from './dom.js'
-import { shortKeyText } from './key-text.js'
-import { toUrlFragment } from './location.js'
-import type { PageModel } from './page-model.js'
-import { bytesText, shortNumberText } from './words.js'
+import type { Load } from './clients.ts'
+import { type DomRow, DomRows, element, elementById, setText } from './dom.ts'
+import { shortKeyText } from './key-text.ts'
+import { toUrlFragment } from './location.ts'
+import type { PageModel } from './page-model.ts'
+import { bytesText, shortNumberText } from './words.ts'
 
 const [CLIENTS_SHOWN, KEYS_SHOWN] = [8, 5]
 /** A member reports only this much of a key. That start finds a longer key as a prefix, but is not its name. */

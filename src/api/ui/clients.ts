@@ -8,9 +8,9 @@ import {
   listField,
   numberField,
   textField,
-} from './gateway.js'
-import { plainText } from './key-text.js'
-import { type MemberListRow, askMember } from './members.js'
+} from './gateway.ts'
+import { plainText } from './key-text.ts'
+import { type MemberListRow, askMember } from './members.ts'
 
 const ROWS_PER_MEMBER = 50
 

@@ -1,7 +1,7 @@
 // The lines of a difference, with the changed part of each line marked. A long line loses its middle, never its change.
 
-import { element } from './dom.js'
-import { countText } from './words.js'
+import { element } from './dom.ts'
+import { countText } from './words.ts'
 
 /** Lines that are shown of each side of a change, and lines after which no further change begins. */
 const LINES_SHOWN = 1000

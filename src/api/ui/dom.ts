@@ -1,6 +1,6 @@
 // Helpers for the page's elements. Text is always inserted as text, never as HTML.
 
-import { type PageAddress, toUrlFragment } from './location.js'
+import { type PageAddress, toUrlFragment } from './location.ts'
 
 type Child = Node | string
 

@@ -1,11 +1,11 @@
 // The summary at the top of the page: whether the cluster is healthy, and otherwise what to do.
 
-import { backupLines, witnessTexts } from '../status/index.js'
-import { DomRows, element, elementById, setText } from './dom.js'
-import { type Problem, isDown, isUnknown, leaderOf, nameOf, problemsOf, votersOf } from './problems.js'
-import { peerStateFromMetrics } from './members.js'
-import type { PageModel } from './page-model.js'
-import { capitalized, clockText, listText } from './words.js'
+import { backupLines, witnessTexts } from '../status/index.ts'
+import { DomRows, element, elementById, setText } from './dom.ts'
+import { type Problem, isDown, isUnknown, leaderOf, nameOf, problemsOf, votersOf } from './problems.ts'
+import { peerStateFromMetrics } from './members.ts'
+import type { PageModel } from './page-model.ts'
+import { capitalized, clockText, listText } from './words.ts'
 
 /** Time that a state must last before screen readers announce it. */
 const ANNOUNCED_AFTER_MS = 3000

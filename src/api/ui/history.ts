@@ -1,7 +1,7 @@
 // Loads the member's record of the last hour, which fills the charts for the time when the page was closed or hidden.
 
-import { fetchText } from './gateway.js'
-import { latencyBetween } from './latency.js'
+import { fetchText } from './gateway.ts'
+import { latencyBetween } from './latency.ts'
 
 export interface HistoryPoint {
   readonly atMs: number

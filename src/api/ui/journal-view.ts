@@ -1,9 +1,9 @@
 // The lists of what members wait for and of their automatic actions, newest first.
 
-import { DomRows, element, elementById, setText } from './dom.js'
-import type { HistoryStep, HistoryWait } from './journal.js'
-import type { PageModel } from './page-model.js'
-import { durationText, timeText } from './words.js'
+import { DomRows, element, elementById, setText } from './dom.ts'
+import type { HistoryStep, HistoryWait } from './journal.ts'
+import type { PageModel } from './page-model.ts'
+import { durationText, timeText } from './words.ts'
 
 const STEPS_SHOWN = 10
 

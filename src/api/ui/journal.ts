@@ -1,8 +1,8 @@
 // Reads the problems, actions, broken links and build of each member that the browser reaches, from `quorate/journal`.
 
-import { type ProblemsAndBackup, type WitnessReport, parseJournal } from '../status/index.js'
-import { fetchText, isReachable, urlAt } from './gateway.js'
-import type { Release } from './words.js'
+import { type ProblemsAndBackup, type WitnessReport, parseJournal } from '../status/index.ts'
+import { fetchText, isReachable, urlAt } from './gateway.ts'
+import type { Release } from './words.ts'
 
 export interface HistoryStep {
   readonly atMs: number

@@ -1,9 +1,9 @@
 // The value of one revision, and its difference from another. Secrets are in the page only while the user asks for
 // them.
 
-import { gap, renderDiff } from './diff-view.js'
-import { element, setText } from './dom.js'
-import type { ReadableValue } from './readable.js'
+import { gap, renderDiff } from './diff-view.ts'
+import { element, setText } from './dom.ts'
+import type { ReadableValue } from './readable.ts'
 
 /** Characters of a value that are shown. */
 const TEXT_SHOWN = 256 * 1024
@@ -17,7 +17,7 @@ export interface Comparison {
 
 /** Renders a key's value, and its diff against `other` if that is given. `value` is undefined for a deletion. */
 export async function renderKeyValue(key: string, value: string | undefined, other?: Comparison): Promise<HTMLElement> {
-  const { toReadableValue, diffLines } = await import('./readable.js')
+  const { toReadableValue, diffLines } = await import('./readable.ts')
   const [now, before] = await Promise.all([toReadableValue(key, value ?? ''), toReadableValue(key, other?.value ?? '')])
   // `tabIndex` makes the text boxes focusable, so that the keyboard can scroll them.
   const pre = (id: string): HTMLElement => Object.assign(element('pre'), { id, tabIndex: 0 })

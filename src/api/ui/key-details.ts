@@ -1,7 +1,7 @@
 // The details of one key: its revisions, the value at the chosen revision, and a diff against another revision. Only
 // these two values are read from the member.
 
-import { element, linkTo } from './dom.js'
+import { element, linkTo } from './dom.ts'
 import {
   type GatewayClient,
   USER_READ_TIMEOUT_MS,
@@ -11,12 +11,12 @@ import {
   numberField,
   problemText,
   textField,
-} from './gateway.js'
-import { type Comparison, renderKeyValue } from './key-content.js'
-import { leaseText } from './key-list.js'
-import { keyText, shortKeyText } from './key-text.js'
-import { type PageAddress, toUrlFragment } from './location.js'
-import { bytesText, countText, durationText } from './words.js'
+} from './gateway.ts'
+import { type Comparison, renderKeyValue } from './key-content.ts'
+import { leaseText } from './key-list.ts'
+import { keyText, shortKeyText } from './key-text.ts'
+import { type PageAddress, toUrlFragment } from './location.ts'
+import { bytesText, countText, durationText } from './words.ts'
 
 const REVISIONS_SHOWN = 50
 /** Keys longer than this many bytes are shortened in the heading. */

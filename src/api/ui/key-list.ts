@@ -1,6 +1,6 @@
 // One page of the keys below a prefix, or of the results of a search, with their leases and the holders of locks.
 
-import { element, linkTo, tableRow } from './dom.js'
+import { element, linkTo, tableRow } from './dom.ts'
 import {
   type GatewayClient,
   USER_READ_TIMEOUT_MS,
@@ -9,11 +9,11 @@ import {
   listField,
   numberField,
   textField,
-} from './gateway.js'
-import { type KeySearchResult, searchKeys } from './key-search.js'
-import { keyText, parseUrlText, shortKeyText } from './key-text.js'
-import { type PageAddress, parseAddress } from './location.js'
-import { bytesText, countText } from './words.js'
+} from './gateway.ts'
+import { type KeySearchResult, searchKeys } from './key-search.ts'
+import { keyText, parseUrlText, shortKeyText } from './key-text.ts'
+import { type PageAddress, parseAddress } from './location.ts'
+import { bytesText, countText } from './words.ts'
 
 const PAGE_KEYS = 50
 

@@ -1,10 +1,10 @@
 // Searches the names of keys. The browser pages through Inspect.Keys and matches the names itself. So the member needs
 // no search API, and the results hold only keys that the user may read.
 
-import { type GatewayClient, USER_READ_TIMEOUT_MS, bytesField, listField } from './gateway.js'
-import { shortKeyText } from './key-text.js'
-import type { PageAddress } from './location.js'
-import { countText } from './words.js'
+import { type GatewayClient, USER_READ_TIMEOUT_MS, bytesField, listField } from './gateway.ts'
+import { shortKeyText } from './key-text.ts'
+import type { PageAddress } from './location.ts'
+import { countText } from './words.ts'
 
 const REQUEST_KEYS = 1000
 /** Requests after which a search stops, until the user lets it go on. */

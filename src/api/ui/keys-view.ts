@@ -1,11 +1,11 @@
 // The view of the keys: a list or the results of a search, and beside it the details of one key.
 
-import { element, inputById, elementById, setText } from './dom.js'
-import type { GatewayClient } from './gateway.js'
-import { readKeyDetails } from './key-details.js'
-import { type KeyPage, readKeyPage } from './key-list.js'
-import { type PageAddress, toUrlFragment, parseAddress } from './location.js'
-import { Pane, showReadTime } from './pane.js'
+import { element, inputById, elementById, setText } from './dom.ts'
+import type { GatewayClient } from './gateway.ts'
+import { readKeyDetails } from './key-details.ts'
+import { type KeyPage, readKeyPage } from './key-list.ts'
+import { type PageAddress, toUrlFragment, parseAddress } from './location.ts'
+import { Pane, showReadTime } from './pane.ts'
 
 /** Returns the part of an address that selects the list. */
 const listOf = ({ prefix, search, deleted, from }: PageAddress): Partial<PageAddress> => ({

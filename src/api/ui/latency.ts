@@ -1,6 +1,6 @@
 // Latencies between two readings of a histogram.
 
-import type { Buckets } from './metrics-text.js'
+import type { Buckets } from './metrics-text.ts'
 
 export interface Latency {
   /** Number of observations between the readings. */

@@ -2,7 +2,7 @@
 //
 //   #cluster     #space?prefix=/a/     #keys?prefix=/a/&search=web&key=/a/web&revision=7&against=5
 
-import { parseUrlText, urlText } from './key-text.js'
+import { parseUrlText, urlText } from './key-text.ts'
 
 export const VIEWS = ['cluster', 'space', 'keys'] as const
 

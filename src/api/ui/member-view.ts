@@ -1,12 +1,12 @@
 // Figures of the member that served the page: store, requests, charts and counters.
 
-import { Chart } from './chart.js'
-import { DomRows, element, elementById, setText } from './dom.js'
-import type { RequestKindStats } from './rates-and-latencies.js'
-import type { HistoryPoint } from './history.js'
-import type { MetricsText } from './metrics-text.js'
-import type { PageModel } from './page-model.js'
-import { quotaOf } from './space-advice.js'
+import { Chart } from './chart.ts'
+import { DomRows, element, elementById, setText } from './dom.ts'
+import type { RequestKindStats } from './rates-and-latencies.ts'
+import type { HistoryPoint } from './history.ts'
+import type { MetricsText } from './metrics-text.ts'
+import type { PageModel } from './page-model.ts'
+import { quotaOf } from './space-advice.ts'
 import {
   NO_VALUE_TEXT,
   bytesText,
@@ -15,7 +15,7 @@ import {
   quantileText,
   secondsText,
   shortNumberText,
-} from './words.js'
+} from './words.ts'
 
 const KIND_NAMES: Readonly<Record<string, string>> = {
   Range: 'Get',

@@ -1,11 +1,11 @@
 // The table of members.
 
-import { type DomRow, DomRows, element, elementById, setText } from './dom.js'
-import { isReachable } from './gateway.js'
-import type { MemberView } from './members.js'
-import type { PageModel } from './page-model.js'
-import { unappliedEntryCount, isDown, leaderOf, nameOf, whyBehind } from './problems.js'
-import { NO_VALUE_TEXT, bytesText, countText, listText, versionText } from './words.js'
+import { type DomRow, DomRows, element, elementById, setText } from './dom.ts'
+import { isReachable } from './gateway.ts'
+import type { MemberView } from './members.ts'
+import type { PageModel } from './page-model.ts'
+import { unappliedEntryCount, isDown, leaderOf, nameOf, whyBehind } from './problems.ts'
+import { NO_VALUE_TEXT, bytesText, countText, listText, versionText } from './words.ts'
 
 interface Shown {
   readonly member: MemberView

@@ -1,7 +1,7 @@
 // The members of the cluster, combined from this member's list, the status of each member that the browser reaches, and
 // this member's metrics about the others.
 
-import { findDiskStall } from '../progress/index.js'
+import { findDiskStall } from '../progress/index.ts'
 import {
   type GatewayClient,
   GatewayRefused,
@@ -12,9 +12,9 @@ import {
   numberField,
   textField,
   urlAt,
-} from './gateway.js'
-import { readEventHistory } from './journal.js'
-import type { MetricsText } from './metrics-text.js'
+} from './gateway.ts'
+import { readEventHistory } from './journal.ts'
+import type { MetricsText } from './metrics-text.ts'
 
 export const MANUAL_PATH = 'ui/manual/'
 

@@ -1,13 +1,13 @@
 // Shows the view that the address names. The space and the keys are read when the user navigates, signs in or presses
 // Show, never by a timer: measuring a large store is work for the member.
 
-import { inputById, isShown, linkTo, elementById } from './dom.js'
-import type { GatewayClient } from './gateway.js'
-import { keyText, parseKey, shortKeyText } from './key-text.js'
-import { KeysView } from './keys-view.js'
-import { type PageAddress, VIEWS, toUrlFragment, parseAddress } from './location.js'
-import type { PageModel } from './page-model.js'
-import { SpaceView } from './space-view.js'
+import { inputById, isShown, linkTo, elementById } from './dom.ts'
+import type { GatewayClient } from './gateway.ts'
+import { keyText, parseKey, shortKeyText } from './key-text.ts'
+import { KeysView } from './keys-view.ts'
+import { type PageAddress, VIEWS, toUrlFragment, parseAddress } from './location.ts'
+import type { PageModel } from './page-model.ts'
+import { SpaceView } from './space-view.ts'
 
 const LEVELS_SHOWN = 16
 

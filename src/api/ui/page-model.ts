@@ -1,16 +1,16 @@
 // A snapshot of the cluster's state, taken every two seconds.
 
-import { MEMBER_CATCH_UP_TIMEOUT_MS, newestClusterIndex, findDiskStall } from '../progress/index.js'
-import { type ClientLoads, ClientsReader } from './clients.js'
-import { type RatesAndLatencies, MetricsWindow } from './rates-and-latencies.js'
+import { MEMBER_CATCH_UP_TIMEOUT_MS, newestClusterIndex, findDiskStall } from '../progress/index.ts'
+import { type ClientLoads, ClientsReader } from './clients.ts'
+import { type RatesAndLatencies, MetricsWindow } from './rates-and-latencies.ts'
 import {
   type GatewayClient,
   type GatewayFailureKind,
   GatewayRefused,
   fetchHealthFailure,
   fetchText,
-} from './gateway.js'
-import { type MemberEventHistory, readEventHistory } from './journal.js'
+} from './gateway.ts'
+import { type MemberEventHistory, readEventHistory } from './journal.ts'
 import {
   MANUAL_PATH,
   type MemberListRow,
@@ -23,10 +23,10 @@ import {
   peerStateFromMetrics,
   localIdFromMetrics,
   statusOfMetrics,
-} from './members.js'
-import { MetricsText } from './metrics-text.js'
-import { isShortOfSpace } from './space-advice.js'
-import { type SpaceUsageTree, readSpace } from './usage.js'
+} from './members.ts'
+import { MetricsText } from './metrics-text.ts'
+import { isShortOfSpace } from './space-advice.ts'
+import { type SpaceUsageTree, readSpace } from './usage.ts'
 
 /** Time after which the space of a full store is measured again. */
 const SPACE_EVERY_MS = 20_000

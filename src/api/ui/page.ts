@@ -1,16 +1,16 @@
 // The status page: refreshes every two seconds while it is visible.
 
-import { AccessView } from './access-view.js'
-import { ClientsView } from './clients-view.js'
-import { elementById } from './dom.js'
-import { GatewayClient } from './gateway.js'
-import { fetchHistory } from './history.js'
-import { EventHistoryView } from './journal-view.js'
-import { LocalMemberView } from './member-view.js'
-import { MembersView } from './members-view.js'
-import { Navigation } from './navigation.js'
-import { type PageModel, PageModelLoader } from './page-model.js'
-import { HealthSummaryView } from './health-summary-view.js'
+import { AccessView } from './access-view.ts'
+import { ClientsView } from './clients-view.ts'
+import { elementById } from './dom.ts'
+import { GatewayClient } from './gateway.ts'
+import { fetchHistory } from './history.ts'
+import { EventHistoryView } from './journal-view.ts'
+import { LocalMemberView } from './member-view.ts'
+import { MembersView } from './members-view.ts'
+import { Navigation } from './navigation.ts'
+import { type PageModel, PageModelLoader } from './page-model.ts'
+import { HealthSummaryView } from './health-summary-view.ts'
 
 const INTERVAL_MS = 2000
 /** After a gap between refreshes longer than this, the charts are reloaded from the member's history. */

@@ -3,9 +3,9 @@
 // A read replaces the pane's elements, and the browser would drop the focus with them. So the pane's root holds the
 // focus during a read, and then passes it on.
 
-import { elementById, isShown, setText } from './dom.js'
-import { problemText } from './gateway.js'
-import { clockText } from './words.js'
+import { elementById, isShown, setText } from './dom.ts'
+import { problemText } from './gateway.ts'
+import { clockText } from './words.ts'
 
 export class Pane<T> {
   readonly #root: HTMLElement

@@ -1,12 +1,12 @@
 // Lists problems, the worst first: the members' own, and those that show only across members or over time.
 // Thresholds are those of etcd's alert rules where they exist.
 
-import { missingEntryCount, missingEntriesText } from '../progress/index.js'
-import { clusterProblems, isPairWithWitness, outlastsPartner, refusesWrites } from '../status/index.js'
-import type { MemberView } from './members.js'
-import type { PageModel } from './page-model.js'
-import { isFull, spaceAdvice } from './space-advice.js'
-import { capitalized, countText, listText, quantileText } from './words.js'
+import { missingEntryCount, missingEntriesText } from '../progress/index.ts'
+import { clusterProblems, isPairWithWitness, outlastsPartner, refusesWrites } from '../status/index.ts'
+import type { MemberView } from './members.ts'
+import type { PageModel } from './page-model.ts'
+import { isFull, spaceAdvice } from './space-advice.ts'
+import { capitalized, countText, listText, quantileText } from './words.ts'
 
 export interface Problem {
   readonly isCritical: boolean

@@ -1,7 +1,7 @@
 // Recent rates and latencies, computed from the metrics of one member.
 
-import { type Latency, latencyBetween } from './latency.js'
-import type { Buckets, MetricsText } from './metrics-text.js'
+import { type Latency, latencyBetween } from './latency.ts'
+import type { Buckets, MetricsText } from './metrics-text.ts'
 
 /** Rates and latencies are computed over this period, which ends at the newest reading. */
 const WINDOW_MS = 10_000

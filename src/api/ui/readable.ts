@@ -2,12 +2,12 @@
 // when the first key is opened. Decoding in the browser costs the member nothing, and needs only the permission for
 // Range.
 
-import { describeValue, parseCompressionFrame, isKubernetesValue } from '../../kubernetes/index.js'
-import { indentJson } from './indent-json.js'
-import { valueText } from './key-text.js'
-import { inflateAhead } from './node-stand-ins.js'
+import { describeValue, parseCompressionFrame, isKubernetesValue } from '../../kubernetes/index.ts'
+import { indentJson } from './indent-json.ts'
+import { valueText } from './key-text.ts'
+import { inflateAhead } from './node-stand-ins.ts'
 
-export { diffLines } from '../../kubernetes/index.js'
+export { diffLines } from '../../kubernetes/index.ts'
 
 export interface ReadableValue {
   /** Text with secrets masked. */

@@ -1,10 +1,10 @@
 // Advice for a store that is full or nearly so: which prefix fills it, and whether a compaction helps.
 
-import { QUOTA_WARNING_RATIO } from '../status/index.js'
-import { shortKeyText } from './key-text.js'
-import type { MetricsText } from './metrics-text.js'
-import type { SpaceUsageTree } from './usage.js'
-import { bytesText, countText } from './words.js'
+import { QUOTA_WARNING_RATIO } from '../status/index.ts'
+import { shortKeyText } from './key-text.ts'
+import type { MetricsText } from './metrics-text.ts'
+import type { SpaceUsageTree } from './usage.ts'
+import { bytesText, countText } from './words.ts'
 
 /** The advice names a second-level prefix instead of its parent if it holds at least this fraction of all bytes. */
 const NAMED_SHARE = 0.25

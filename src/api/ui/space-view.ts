@@ -1,12 +1,12 @@
 // Shows the space usage under a prefix: a block diagram of the next two prefix levels, and a table of the first level.
 
-import { element, linkTo, elementById, setText, tableRow } from './dom.js'
-import type { GatewayClient } from './gateway.js'
-import { shortKeyText } from './key-text.js'
-import type { PageAddress } from './location.js'
-import { Pane, showReadTime } from './pane.js'
-import { type PrefixSpace, type SpaceUsageTree, readSpace } from './usage.js'
-import { bytesText, countText } from './words.js'
+import { element, linkTo, elementById, setText, tableRow } from './dom.ts'
+import type { GatewayClient } from './gateway.ts'
+import { shortKeyText } from './key-text.ts'
+import type { PageAddress } from './location.ts'
+import { Pane, showReadTime } from './pane.ts'
+import { type PrefixSpace, type SpaceUsageTree, readSpace } from './usage.ts'
+import { bytesText, countText } from './words.ts'
 
 const ROWS_SHOWN = 20
 /** Smallest fraction of the total that gets its own block. A narrower block could not be clicked. */

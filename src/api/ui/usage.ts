@@ -1,6 +1,6 @@
 // The space by prefix, as Inspect.Usage reports it.
 
-import { type GatewayClient, USER_READ_TIMEOUT_MS, bytesField, fieldOf, listField, numberField } from './gateway.js'
+import { type GatewayClient, USER_READ_TIMEOUT_MS, bytesField, fieldOf, listField, numberField } from './gateway.ts'
 
 const PREFIXES_MAX = 200
 

@@ -1,8 +1,8 @@
 // Formats values for display.
 
-import type { Quantile } from './latency.js'
+import type { Quantile } from './latency.ts'
 
-export { type Release, bytesText, durationText, versionText } from '../status/index.js'
+export { type Release, bytesText, durationText, versionText } from '../status/index.ts'
 
 const whole = new Intl.NumberFormat('en', { maximumFractionDigits: 0 })
 const precise = new Intl.NumberFormat('en', { maximumSignificantDigits: 2 })

@@ -1,12 +1,12 @@
 // Read access to a backup archive: its timelines (see names.ts), and the revisions and times that their change logs
 // cover. A log is scanned when it is first needed, and the result is cached.
 
-import { KeyRefused } from '../../env/index.js'
-import { type LogScan, type RevisionAtTime, readRevisionTimes, scanLog } from './log-scan.js'
-import { type FullSnapshotFile, type ArchiveLog, type Timeline, timelinesOf } from './names.js'
-import { openAhead } from './open-ahead.js'
-import { isCorruption, readRecords } from './records.js'
-import type { ArchiveSource } from './store.js'
+import { KeyRefused } from '../../env/index.ts'
+import { type LogScan, type RevisionAtTime, readRevisionTimes, scanLog } from './log-scan.ts'
+import { type FullSnapshotFile, type ArchiveLog, type Timeline, timelinesOf } from './names.ts'
+import { openAhead } from './open-ahead.ts'
+import { isCorruption, readRecords } from './records.ts'
+import type { ArchiveSource } from './store.ts'
 
 /** Newest revision of a timeline, and the time of its last record or snapshot. */
 export interface TimelineEnd {

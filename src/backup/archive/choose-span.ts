@@ -1,13 +1,13 @@
 // Chooses the span (timeline) that a restore uses, or refuses because the state would be a guess. Each refusal names
 // the flags that say what is meant.
 
-import type { Archive } from './archive.js'
-import { findCorruptTail } from './lost-end.js'
-import { NAME_TIME_RESOLUTION_MS, startMsOf, type Timeline } from './names.js'
-import { currentUntilMs, effectiveRestoreTime, followedUntilMs } from './pauses.js'
-import { chooseTimeline, isoTime, type RecoveryTarget, revisionOf } from './point-in-time.js'
-import { openPointInTime } from './restore.js'
-import { hasWholeHistory, haveSameChanges, haveSameCluster, haveSameHistory, UNUSED_REVISION } from './same-history.js'
+import type { Archive } from './archive.ts'
+import { findCorruptTail } from './lost-end.ts'
+import { NAME_TIME_RESOLUTION_MS, startMsOf, type Timeline } from './names.ts'
+import { currentUntilMs, effectiveRestoreTime, followedUntilMs } from './pauses.ts'
+import { chooseTimeline, isoTime, type RecoveryTarget, revisionOf } from './point-in-time.ts'
+import { openPointInTime } from './restore.ts'
+import { hasWholeHistory, haveSameChanges, haveSameCluster, haveSameHistory, UNUSED_REVISION } from './same-history.ts'
 
 /** Reason not to restore. Both texts end with a remedy. */
 export interface RestoreRefusal {

@@ -1,8 +1,8 @@
 import t from 'tap'
-import { nodeFileSystem } from '../../host/index.js'
-import { temporaryDirectory } from '#support/host.js'
-import { changedOf, foreignInArchive, plant } from '#support/storage/foreign-files.js'
-import { DirectoryStore } from './directory-store.js'
+import { nodeFileSystem } from '../../host/index.ts'
+import { temporaryDirectory } from '#support/host.ts'
+import { changedOf, foreignInArchive, plant } from '#support/storage/foreign-files.ts'
+import { DirectoryStore } from './directory-store.ts'
 
 t.test('an archiver removes what another has left unfinished, and nothing else', async (t) => {
   const [fs, path] = [nodeFileSystem(), temporaryDirectory(t)]

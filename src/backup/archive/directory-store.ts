@@ -1,11 +1,11 @@
 // Stores a backup archive as files in a directory.
 
-import { errorCode, writeBatched } from '../../base/index.js'
-import { FileLocked, type FileSystem, type Logger, isDiskFull, silentLogger } from '../../env/index.js'
-import { type ByteSource, fileSource } from '../../storage/index.js'
-import { JoinedFiles } from './joined-files.js'
-import { isArchiveName } from './names.js'
-import type { ArchiveFile, ArchiveReader, ArchiveStore, ArchiveWriter } from './store.js'
+import { errorCode, writeBatched } from '../../base/index.ts'
+import { FileLocked, type FileSystem, type Logger, isDiskFull, silentLogger } from '../../env/index.ts'
+import { type ByteSource, fileSource } from '../../storage/index.ts'
+import { JoinedFiles } from './joined-files.ts'
+import { isArchiveName } from './names.ts'
+import type { ArchiveFile, ArchiveReader, ArchiveStore, ArchiveWriter } from './store.ts'
 
 /** Size and age at which the next log starts. */
 const LOG_BYTES_MAX = 64 * 1024 * 1024

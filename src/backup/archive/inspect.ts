@@ -1,11 +1,11 @@
 // Lists and verifies the contents of an archive.
 
-import type { KeyRefused } from '../../env/index.js'
-import { type VerifyFinding, runVerifyCheck } from '../snapshot/index.js'
-import type { Archive } from './archive.js'
-import { findCoveringLogs, findPointInTime, NotInArchive } from './point-in-time.js'
-import type { FullSnapshotFile, ArchiveLog, Timeline } from './names.js'
-import { openFullSnapshot } from './restore.js'
+import type { KeyRefused } from '../../env/index.ts'
+import { type VerifyFinding, runVerifyCheck } from '../snapshot/index.ts'
+import type { Archive } from './archive.ts'
+import { findCoveringLogs, findPointInTime, NotInArchive } from './point-in-time.ts'
+import type { FullSnapshotFile, ArchiveLog, Timeline } from './names.ts'
+import { openFullSnapshot } from './restore.ts'
 
 /** Number of logs that are scanned as one batch, before their results are reported. */
 const LOGS_AHEAD = 32

@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict'
 import t from 'tap'
-import { TestingArchive } from '#support/backup/archive/archive.js'
-import { forSeeds, hasFixedSeeds, type SeededRandom, seedsToRun } from '#support/base.js'
-import { JoinedFiles } from './joined-files.js'
-import { logName, logPartName } from './names.js'
-import type { S3Bucket } from './s3/bucket.js'
-import { BucketLog, LogPartRemover } from './s3/log.js'
+import { TestingArchive } from '#support/backup/archive/archive.ts'
+import { forSeeds, hasFixedSeeds, type SeededRandom, seedsToRun } from '#support/base.ts'
+import { JoinedFiles } from './joined-files.ts'
+import { logName, logPartName } from './names.ts'
+import type { S3Bucket } from './s3/bucket.ts'
+import { BucketLog, LogPartRemover } from './s3/log.ts'
 
 const NAME = logName(1, 0, '0000000a', '0000000b')
 const FAILURE = new Error('the request failed')

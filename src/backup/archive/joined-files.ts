@@ -4,10 +4,10 @@
 // Parts may overlap. They then hold identical bytes, so a reader can use any of them. The archiver may replace parts by
 // one longer file at any time; a reader that finds a part gone lists the files again.
 
-import { concatBytes } from '../../base/index.js'
-import { memorySource } from '../../storage/index.js'
-import { parseLogPartName } from './names.js'
-import type { ArchiveFile, ArchiveReader, ArchiveStore } from './store.js'
+import { concatBytes } from '../../base/index.ts'
+import { memorySource } from '../../storage/index.ts'
+import { parseLogPartName } from './names.ts'
+import type { ArchiveFile, ArchiveReader, ArchiveStore } from './store.ts'
 
 /** Parts that are opened or removed at the same time. */
 export const PARTS_AT_ONCE = 8

@@ -1,7 +1,7 @@
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { leaseId } from '../../base/index.js'
-import { decodeLeases, encodeLeases, leasesAt, type LeaseListing, grantedTtlAt } from './lease-log.js'
+import { matches } from '#support/match.ts'
+import { leaseId } from '../../base/index.ts'
+import { decodeLeases, encodeLeases, leasesAt, type LeaseListing, grantedTtlAt } from './lease-log.ts'
 
 const ids = (...pairs: [number, number][]) => new Map(pairs.map(([id, ttl]) => [leaseId(BigInt(id)), ttl]))
 const listing = (timeMs: number, previousMs: number, isWhole: boolean, ...pairs: [number, number][]): LeaseListing =>

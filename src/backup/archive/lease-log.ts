@@ -7,7 +7,7 @@
 //
 // All little-endian. `leases` replaces the known leases, `leaseChanges` updates them.
 
-import { type LeaseId, bufferOf, leaseId } from '../../base/index.js'
+import { type LeaseId, bufferOf, leaseId } from '../../base/index.ts'
 
 export type LeaseTtls = ReadonlyMap<LeaseId, number>
 

@@ -4,9 +4,9 @@
 // log may begin between two of them. Only the end of the earlier log shows such a split revision; `readRevisionRun`
 // joins it.
 
-import { EMPTY_BYTES } from '../../base/index.js'
-import { etcdserverpb, MalformedMessage, modRevisionOf, mvccpb } from '../../proto/index.js'
-import { decodeLeases, type LeaseListing } from './lease-log.js'
+import { EMPTY_BYTES } from '../../base/index.ts'
+import { etcdserverpb, MalformedMessage, modRevisionOf, mvccpb } from '../../proto/index.ts'
+import { decodeLeases, type LeaseListing } from './lease-log.ts'
 import {
   decodeStartRecord,
   isCorruption,
@@ -15,8 +15,8 @@ import {
   readRecords,
   RecordKind,
   type CorruptBytes,
-} from './records.js'
-import { type KeyChange, RevisionJoiner } from './revisions.js'
+} from './records.ts'
+import { type KeyChange, RevisionJoiner } from './revisions.ts'
 
 /** Revisions `(after, to]` without a gap. */
 export interface RevisionRun {

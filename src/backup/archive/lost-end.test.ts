@@ -1,9 +1,9 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { Archive } from './archive.js'
-import { findCorruptTail } from './lost-end.js'
-import { findCoveringLogs, findPointInTime, NotInArchive } from './point-in-time.js'
-import { TestingArchive } from '#support/backup/archive/archive.js'
+import { seededRandom } from '#support/base.ts'
+import { Archive } from './archive.ts'
+import { findCorruptTail } from './lost-end.ts'
+import { findCoveringLogs, findPointInTime, NotInArchive } from './point-in-time.ts'
+import { TestingArchive } from '#support/backup/archive/archive.ts'
 
 const [SPAN, ONE, OTHER] = ['aaaaaaaa', '11111111', '22222222']
 

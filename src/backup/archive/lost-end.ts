@@ -1,9 +1,9 @@
 // Finds corruption at the end of an archive. In the middle, a restore notices corruption as missing revisions. At the
 // end, the archive would just seem to stop earlier, and changes would be lost unnoticed.
 
-import type { Archive } from './archive.js'
-import type { LogScan } from './log-scan.js'
-import { type ArchiveLog, NAME_TIME_RESOLUTION_MS } from './names.js'
+import type { Archive } from './archive.ts'
+import type { LogScan } from './log-scan.ts'
+import { type ArchiveLog, NAME_TIME_RESOLUTION_MS } from './names.ts'
 
 interface Scanned {
   readonly log: ArchiveLog

@@ -6,10 +6,10 @@
 // since the last compaction of the snapshot. Otherwise only the last row of each key is written, as after a compaction
 // at that revision.
 
-import { type LeaseId, NO_LEASE } from '../../base/index.js'
-import { type BackendSlice, type DatabaseBucket } from '../../env/index.js'
-import { bucketOf, type StoredState, storedState, withRows } from '../snapshot/index.js'
-import { encodeTombstone, KeyValueView, leasepb } from '../../proto/index.js'
+import { type LeaseId, NO_LEASE } from '../../base/index.ts'
+import { type BackendSlice, type DatabaseBucket } from '../../env/index.ts'
+import { bucketOf, type StoredState, storedState, withRows } from '../snapshot/index.ts'
+import { encodeTombstone, KeyValueView, leasepb } from '../../proto/index.ts'
 import {
   BitSet,
   type EtcdDatabase,
@@ -18,9 +18,9 @@ import {
   decodeRevisionRow,
   encodeMetaRows,
   encodeRevisionKey,
-} from '../../storage/index.js'
-import type { LeaseTtls } from './lease-log.js'
-import type { KeyChange } from './revisions.js'
+} from '../../storage/index.ts'
+import type { LeaseTtls } from './lease-log.ts'
+import type { KeyChange } from './revisions.ts'
 
 /** TTL that is assumed for a lease which ended before the archiver could request its TTL. */
 const UNKNOWN_TTL_SECONDS = 60

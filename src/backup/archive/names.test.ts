@@ -1,6 +1,6 @@
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { fullSnapshotName, isArchiveName, logName, timelinesOf } from './names.js'
+import { matches } from '#support/match.ts'
+import { fullSnapshotName, isArchiveName, logName, timelinesOf } from './names.ts'
 
 t.test('finds files by their names and ignores all others', async (t) => {
   const names = [

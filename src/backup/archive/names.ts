@@ -10,7 +10,7 @@
 // then overlap. A history that cannot continue the timeline (after a gap, of another or a restored cluster) starts a
 // new one.
 
-import type { ArchiveFile } from './store.js'
+import type { ArchiveFile } from './store.ts'
 
 export interface FullSnapshotFile extends ArchiveFile {
   readonly revision: number

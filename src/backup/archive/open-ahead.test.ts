@@ -1,7 +1,7 @@
 import t from 'tap'
-import { memorySource } from '../../storage/index.js'
-import { openAhead } from './open-ahead.js'
-import type { ArchiveSource } from './store.js'
+import { memorySource } from '../../storage/index.ts'
+import { openAhead } from './open-ahead.ts'
+import type { ArchiveSource } from './store.ts'
 
 const setUp = (aheadBytesMax: number, broken = '') => {
   const state = { opened: 0, closed: 0 }

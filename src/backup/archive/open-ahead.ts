@@ -1,6 +1,6 @@
 // Prefetches the files of an archive, for stores such as S3 where downloading a file takes longer than processing it.
 
-import type { ArchiveFile, ArchiveReader, ArchiveSource } from './store.js'
+import type { ArchiveFile, ArchiveReader, ArchiveSource } from './store.ts'
 
 const AHEAD_MAX = 8
 

@@ -1,7 +1,7 @@
 import t from 'tap'
-import { Archive } from './archive.js'
-import { effectiveRestoreTime, listPauses } from './pauses.js'
-import { TestingArchive, timeOf } from '#support/backup/archive/archive.js'
+import { Archive } from './archive.ts'
+import { effectiveRestoreTime, listPauses } from './pauses.ts'
+import { TestingArchive, timeOf } from '#support/backup/archive/archive.ts'
 
 const SPAN = '0000000a'
 const [ONE, TWO, THREE] = ['00000001', '00000002', '00000003']

@@ -2,10 +2,10 @@
 // rose. The changes of a pause are all in the archive, but with the time at which an archiver fetched them. So a
 // restore to a time within a pause has the state of its beginning.
 
-import { KeyRefused } from '../../env/index.js'
-import { type Archive, logsByWriter } from './archive.js'
-import { type RevisionAtTime, RECORD_INTERVAL_MAX_MS, type CoveredPeriod } from './log-scan.js'
-import type { ArchiveLog, Timeline } from './names.js'
+import { KeyRefused } from '../../env/index.ts'
+import { type Archive, logsByWriter } from './archive.ts'
+import { type RevisionAtTime, RECORD_INTERVAL_MAX_MS, type CoveredPeriod } from './log-scan.ts'
+import type { ArchiveLog, Timeline } from './names.ts'
 
 /** Interval `(fromMs, toMs)` in which the cluster changed while no archiver followed it. */
 export interface ArchiverPause {

@@ -1,9 +1,9 @@
 import t from 'tap'
-import { Archive } from './archive.js'
-import { findCoveringLogs, findPointInTime, NotInArchive, type RecoveryTarget } from './point-in-time.js'
-import { openPointInTime } from './restore.js'
-import { HOUR_MS, TestingArchive, timeOf } from '#support/backup/archive/archive.js'
-import { rejects } from '#support/match.js'
+import { Archive } from './archive.ts'
+import { findCoveringLogs, findPointInTime, NotInArchive, type RecoveryTarget } from './point-in-time.ts'
+import { openPointInTime } from './restore.ts'
+import { HOUR_MS, TestingArchive, timeOf } from '#support/backup/archive/archive.ts'
+import { rejects } from '#support/match.ts'
 
 const [A, B] = ['0000000a', '0000000b']
 const [ONE, TWO] = ['00000001', '00000002']

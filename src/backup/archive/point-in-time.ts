@@ -1,11 +1,11 @@
 // Finds the requested point in time and the files that hold it.
 
-import type { LeaseId } from '../../base/index.js'
-import { type Archive, logsByWriter } from './archive.js'
-import { type LeaseTtls, leasesAt, grantedTtlAt } from './lease-log.js'
-import type { RevisionRun } from './log-scan.js'
-import type { FullSnapshotFile, ArchiveLog, Timeline } from './names.js'
-import { currentUntilMs } from './pauses.js'
+import type { LeaseId } from '../../base/index.ts'
+import { type Archive, logsByWriter } from './archive.ts'
+import { type LeaseTtls, leasesAt, grantedTtlAt } from './lease-log.ts'
+import type { RevisionRun } from './log-scan.ts'
+import type { FullSnapshotFile, ArchiveLog, Timeline } from './names.ts'
+import { currentUntilMs } from './pauses.ts'
 
 export type RecoveryTarget =
   | { readonly kind: 'newest' }

@@ -1,8 +1,8 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { matches } from '#support/match.js'
-import { memorySource } from '../../storage/index.js'
-import { encodeRecord, isCorruption, type LogItem, readRecords } from './records.js'
+import { seededRandom } from '#support/base.ts'
+import { matches } from '#support/match.ts'
+import { memorySource } from '../../storage/index.ts'
+import { encodeRecord, isCorruption, type LogItem, readRecords } from './records.ts'
 
 const { below } = seededRandom()
 

@@ -12,8 +12,8 @@
 // the next intact one.
 
 import { crc32c } from '@node-rs/crc32'
-import { bufferOf } from '../../base/index.js'
-import type { ByteSource } from '../../storage/index.js'
+import { bufferOf } from '../../base/index.ts'
+import type { ByteSource } from '../../storage/index.ts'
 
 export const RecordKind = {
   /**

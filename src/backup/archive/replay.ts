@@ -4,15 +4,15 @@
 // Only existing keys are compared, since compactions and the TTLs of leases differ harmlessly. Both sides are compacted
 // by the code that restores, and then yield their keys in the order of their revisions.
 
-import { equalBytes, errorText, printableKey } from '../../base/index.js'
-import { KeyValueView } from '../../proto/index.js'
-import { decodeRevisionRow, planSnapshotFile } from '../../storage/index.js'
-import type { VerifyFinding, StoredState } from '../snapshot/index.js'
-import type { Archive } from './archive.js'
-import type { FullSnapshotFile, Timeline } from './names.js'
-import { findCoveringLogs, isoTime } from './point-in-time.js'
-import { openPointInTime, openMergedState, type MergedStateOptions } from './restore.js'
-import type { ArchiveFile, ArchiveSource } from './store.js'
+import { equalBytes, errorText, printableKey } from '../../base/index.ts'
+import { KeyValueView } from '../../proto/index.ts'
+import { decodeRevisionRow, planSnapshotFile } from '../../storage/index.ts'
+import type { VerifyFinding, StoredState } from '../snapshot/index.ts'
+import type { Archive } from './archive.ts'
+import type { FullSnapshotFile, Timeline } from './names.ts'
+import { findCoveringLogs, isoTime } from './point-in-time.ts'
+import { openPointInTime, openMergedState, type MergedStateOptions } from './restore.ts'
+import type { ArchiveFile, ArchiveSource } from './store.ts'
 
 /** Longer keys are cut in messages. */
 const SHOWN_KEY_BYTES_MAX = 512

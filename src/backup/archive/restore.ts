@@ -7,15 +7,15 @@ import {
   NotInArchive,
   type LogRevisionRange,
   type RecoveryTarget,
-} from './point-in-time.js'
-import type { Archive } from './archive.js'
-import { readRevisionRun } from './log-scan.js'
-import { HISTORY_BYTES_MAX, type MergedState, type MergeSource, mergeState } from './merge.js'
-import type { FullSnapshotFile } from './names.js'
-import type { KeyChange } from './revisions.js'
-import type { ArchiveFile, ArchiveReader, ArchiveSource } from './store.js'
-import { openAhead } from './open-ahead.js'
-import { BboltCorrupt, EtcdDatabase, openSnapshot } from '../../storage/index.js'
+} from './point-in-time.ts'
+import type { Archive } from './archive.ts'
+import { readRevisionRun } from './log-scan.ts'
+import { HISTORY_BYTES_MAX, type MergedState, type MergeSource, mergeState } from './merge.ts'
+import type { FullSnapshotFile } from './names.ts'
+import type { KeyChange } from './revisions.ts'
+import type { ArchiveFile, ArchiveReader, ArchiveSource } from './store.ts'
+import { openAhead } from './open-ahead.ts'
+import { BboltCorrupt, EtcdDatabase, openSnapshot } from '../../storage/index.ts'
 
 export interface OpenPointInTime extends PointInTime {
   /** Snapshot on which the state is based. */

@@ -1,7 +1,7 @@
 import t from 'tap'
-import { keyOf, NO_LEASE } from '../../base/index.js'
-import { encodeDeletion, encodeKeyValue, mvccpb } from '../../proto/index.js'
-import { type KeyChange, RevisionJoiner } from './revisions.js'
+import { keyOf, NO_LEASE } from '../../base/index.ts'
+import { encodeDeletion, encodeKeyValue, mvccpb } from '../../proto/index.ts'
+import { type KeyChange, RevisionJoiner } from './revisions.ts'
 
 const put = (key: string, revision: number): Uint8Array => {
   const event = new mvccpb.Event()

@@ -5,7 +5,7 @@
 // compared to detect another history.
 
 import { crc32c } from '@node-rs/crc32'
-import { mvccpb, modRevisionOf } from '../../proto/index.js'
+import { mvccpb, modRevisionOf } from '../../proto/index.ts'
 
 const DELETE = 1
 

@@ -2,11 +2,11 @@
 // begins its own. The cluster ID alone proves nothing: clusters with equal flags have equal IDs.
 
 import { crc32c } from '@node-rs/crc32'
-import { EtcdDatabase, encodeRevisionKey, openSnapshot } from '../../storage/index.js'
-import type { Archive } from './archive.js'
-import { readRevisionRun } from './log-scan.js'
-import { type FullSnapshotFile, NAME_TIME_RESOLUTION_MS, type Timeline } from './names.js'
-import { followedUntilMs } from './pauses.js'
+import { EtcdDatabase, encodeRevisionKey, openSnapshot } from '../../storage/index.ts'
+import type { Archive } from './archive.ts'
+import { readRevisionRun } from './log-scan.ts'
+import { type FullSnapshotFile, NAME_TIME_RESOLUTION_MS, type Timeline } from './names.ts'
+import { followedUntilMs } from './pauses.ts'
 
 /** Revision of a cluster that never had a key. */
 export const UNUSED_REVISION = 1

@@ -5,7 +5,7 @@
 // are encrypted, with the log's name and the record's time as associated data. The result is stored in a record of the
 // kind `start`, so that releases without encryption report it as corrupt. They would silently skip a new kind.
 
-import { concatBytes, equalBytes } from '../../base/index.js'
+import { concatBytes, equalBytes } from '../../base/index.ts'
 import {
   Cipher,
   type SecretKey,
@@ -13,11 +13,11 @@ import {
   keyIdOf,
   openSealedFile,
   sealChunks,
-} from '../../storage/encryption/index.js'
-import { isSealed } from '../../env/index.js'
-import { BboltCorrupt, type ByteSource, memorySource } from '../../storage/index.js'
-import { type LogItem, type ArchiveRecord, RecordKind, encodeRecord, isCorruption, readRecords } from './records.js'
-import type { ArchiveFile, ArchiveReader, ArchiveStore, ArchiveWriter } from './store.js'
+} from '../../storage/encryption/index.ts'
+import { isSealed } from '../../env/index.ts'
+import { BboltCorrupt, type ByteSource, memorySource } from '../../storage/index.ts'
+import { type LogItem, type ArchiveRecord, RecordKind, encodeRecord, isCorruption, readRecords } from './records.ts'
+import type { ArchiveFile, ArchiveReader, ArchiveStore, ArchiveWriter } from './store.ts'
 
 export class SealedStore implements ArchiveStore {
   readonly location: string

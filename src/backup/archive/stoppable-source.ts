@@ -1,8 +1,8 @@
 // Lets a restore be aborted in every step, since all of them read the archive.
 
 import { setMaxListeners } from 'node:events'
-import { untilAborted } from '../../base/index.js'
-import type { ArchiveReader, ArchiveSource } from './store.js'
+import { untilAborted } from '../../base/index.ts'
+import type { ArchiveReader, ArchiveSource } from './store.ts'
 
 /** After `signal` aborts, every call fails with its reason, calls in flight too. */
 export const stoppableSource = (source: ArchiveSource, signal: AbortSignal): ArchiveSource => {

@@ -1,7 +1,7 @@
 // Storage of an archive. Files are written once: full snapshots as a whole, logs by appending until they are closed.
 
-import type { ByteSource } from '../../storage/index.js'
-import type { LogSource } from './records.js'
+import type { ByteSource } from '../../storage/index.ts'
+import type { LogSource } from './records.ts'
 
 export interface ArchiveFile {
   readonly name: string

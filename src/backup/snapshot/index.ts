@@ -1,7 +1,7 @@
-export { exportEtcdDatabaseIn } from './left-database.js'
-export { type RestoreTarget, restoreSnapshot, checkRestoreDirectories, restoreState } from './restore.js'
-export { bucketOf, withBumpedRevision, type StoredState, storedState, withRows } from './restored-database.js'
-export { type SalvageFinding, salvageDataDir } from './salvage/salvage.js'
+export { exportEtcdDatabaseIn } from './left-database.ts'
+export { type RestoreTarget, restoreSnapshot, checkRestoreDirectories, restoreState } from './restore.ts'
+export { bucketOf, withBumpedRevision, type StoredState, storedState, withRows } from './restored-database.ts'
+export { type SalvageFinding, salvageDataDir } from './salvage/salvage.ts'
 export {
   type SnapshotPart,
   verifySnapshotStream,
@@ -9,10 +9,10 @@ export {
   outputSnapshot,
   asSnapshotStream,
   saveSnapshot,
-} from './save.js'
-export { type KvHash, snapshotHash } from './snapshot-hash.js'
-export { type SnapshotChange, snapshotHistory } from './snapshot-history.js'
-export { type SnapshotStatus, snapshotStatus } from './snapshot-status.js'
-export { snapshotUsage } from './snapshot-usage.js'
-export { type StoppedMember, defragmentStoppedMember, hashStoppedMember } from './stopped-store.js'
-export { type VerifyFinding, type VerifiedDir, runVerifyCheck, dirsWithNewestLog, verifyDataDir } from './verify.js'
+} from './save.ts'
+export { type KvHash, snapshotHash } from './snapshot-hash.ts'
+export { type SnapshotChange, snapshotHistory } from './snapshot-history.ts'
+export { type SnapshotStatus, snapshotStatus } from './snapshot-status.ts'
+export { snapshotUsage } from './snapshot-usage.ts'
+export { type StoppedMember, defragmentStoppedMember, hashStoppedMember } from './stopped-store.ts'
+export { type VerifyFinding, type VerifiedDir, runVerifyCheck, dirsWithNewestLog, verifyDataDir } from './verify.ts'

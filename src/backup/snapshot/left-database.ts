@@ -1,8 +1,8 @@
 // Writes etcd's bbolt database into the data directory of a stopped member, so that etcd can take it over. quorate's
 // stores are only read, never converted, because the release that wrote them must still be able to open them.
 
-import { NO_INDEX } from '../../base/index.js'
-import { type Backend, type Clock, type FileSystem, type RowSource, silentLogger } from '../../env/index.js'
+import { NO_INDEX } from '../../base/index.ts'
+import { type Backend, type Clock, type FileSystem, type RowSource, silentLogger } from '../../env/index.ts'
 import {
   type DatabaseWrite,
   type WrittenEtcdDatabase,
@@ -12,8 +12,8 @@ import {
   isSamePoint,
   writeDatabaseForEtcd,
   receivedPointOf,
-} from '../../member/index.js'
-import { hintOf } from '../../core/mvcc/index.js'
+} from '../../member/index.ts'
+import { hintOf } from '../../core/mvcc/index.ts'
 import {
   databaseIn,
   hasWal,
@@ -26,7 +26,7 @@ import {
   snapDirIn,
   storeMismatch,
   salvageLogIdentity,
-} from '../../storage/index.js'
+} from '../../storage/index.ts'
 
 export interface DatabaseExportParts extends Pick<DatabaseWrite, 'fs' | 'freeBytes'> {
   readonly clock: Clock

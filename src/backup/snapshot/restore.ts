@@ -9,11 +9,11 @@
 // safe: a server treats a directory without a log as empty, and refuses to start with a log but no database.
 
 import { dirname } from 'node:path'
-import { type Origin, hexId } from '../../base/index.js'
-import { Keyring, type SecretKey, sealedFileSystem } from '../../storage/encryption/index.js'
-import type { Clock, DatabaseBucket, FileHandle, FileSystem, LogProvider, Logger } from '../../env/index.js'
-import { type InitialMember, createRestoredLog, initialMembers } from '../../member/index.js'
-import type { MemberRecord } from '../../proto/index.js'
+import { type Origin, hexId } from '../../base/index.ts'
+import { Keyring, type SecretKey, sealedFileSystem } from '../../storage/encryption/index.ts'
+import type { Clock, DatabaseBucket, FileHandle, FileSystem, LogProvider, Logger } from '../../env/index.ts'
+import { type InitialMember, createRestoredLog, initialMembers } from '../../member/index.ts'
+import type { MemberRecord } from '../../proto/index.ts'
 import {
   type ByteSource,
   EtcdDatabase,
@@ -33,9 +33,9 @@ import {
   walDirIn,
   withSource,
   writeDatabase,
-} from '../../storage/index.js'
-import { restoredState, type StoredState, storedState } from './restored-database.js'
-import { WrongChecksum, withSnapshotDiagnosis } from './snapshot-status.js'
+} from '../../storage/index.ts'
+import { restoredState, type StoredState, storedState } from './restored-database.ts'
+import { WrongChecksum, withSnapshotDiagnosis } from './snapshot-status.ts'
 
 /** Data directory to create. */
 export interface RestoreTarget {

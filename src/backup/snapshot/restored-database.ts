@@ -1,16 +1,16 @@
 // Builds the database of a restored member: the rows of a snapshot, with the membership of the new cluster. The new
 // cluster begins a new Raft log, so the applied index is reset too.
 
-import { compareBytes, EMPTY_BYTES, index, term } from '../../base/index.js'
-import { BUCKETS, type DatabaseBucket } from '../../env/index.js'
-import type { MemberRecord } from '../../proto/index.js'
+import { compareBytes, EMPTY_BYTES, index, term } from '../../base/index.ts'
+import { BUCKETS, type DatabaseBucket } from '../../env/index.ts'
+import type { MemberRecord } from '../../proto/index.ts'
 import {
   encodeMemberRow,
   encodeMetaRows,
   encodeRevisionKey,
   type EtcdDatabase,
   type LeafRow,
-} from '../../storage/index.js'
+} from '../../storage/index.ts'
 
 /** Contents of an etcd database, read from a file or assembled. */
 export interface StoredState {

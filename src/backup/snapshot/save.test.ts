@@ -2,10 +2,10 @@ import { createHash } from 'node:crypto'
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { nodeFileSystem } from '../../host/index.js'
-import { temporaryDirectory } from '#support/host.js'
-import { rejects } from '#support/match.js'
-import { outputSnapshot, type SnapshotPart } from './save.js'
+import { nodeFileSystem } from '../../host/index.ts'
+import { temporaryDirectory } from '#support/host.ts'
+import { rejects } from '#support/match.ts'
+import { outputSnapshot, type SnapshotPart } from './save.ts'
 
 const database = Buffer.alloc(1024, 'data')
 const whole = Buffer.concat([database, createHash('sha256').update(database).digest()])

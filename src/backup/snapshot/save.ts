@@ -1,10 +1,10 @@
 // Saves a snapshot from a server to a file, which gets its name only when it is complete.
 
 import { createHash } from 'node:crypto'
-import { equalBytes, writeBatched } from '../../base/index.js'
-import { type DatabaseFile, type FileSystem, replaceFile } from '../../env/index.js'
-import { replaceOutput } from '../../storage/index.js'
-import { WrongChecksum } from './snapshot-status.js'
+import { equalBytes, writeBatched } from '../../base/index.ts'
+import { type DatabaseFile, type FileSystem, replaceFile } from '../../env/index.ts'
+import { replaceOutput } from '../../storage/index.ts'
+import { WrongChecksum } from './snapshot-status.ts'
 
 const HASH_BYTES = 32
 const SECTOR_BYTES = 512

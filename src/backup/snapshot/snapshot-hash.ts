@@ -1,9 +1,9 @@
 // HashKV of a snapshot or of etcd's database, as etcdutl's `hashkv` computes it. Keys stay in memory, values do not.
 
 import { crc32c } from '@node-rs/crc32'
-import { KeyValueView } from '../../proto/index.js'
-import { BitSet, type ByteSource, EtcdDatabase, KeyTable, encodeRevisionKey } from '../../storage/index.js'
-import { withSnapshotDiagnosis } from './snapshot-status.js'
+import { KeyValueView } from '../../proto/index.ts'
+import { BitSet, type ByteSource, EtcdDatabase, KeyTable, encodeRevisionKey } from '../../storage/index.ts'
+import { withSnapshotDiagnosis } from './snapshot-status.ts'
 
 export interface KvHash {
   readonly hash: number

@@ -1,10 +1,10 @@
 // Reads the changes that a snapshot file holds. Values stay in the file until they are asked for.
 
-import { type Key, keyOf } from '../../base/index.js'
-import { revisionKey } from '../../core/mvcc/index.js'
-import { KeyValueView, mvccpb } from '../../proto/index.js'
-import { type ByteSource, EtcdDatabase } from '../../storage/index.js'
-import { checkedSnapshot, withSnapshotDiagnosis } from './snapshot-status.js'
+import { type Key, keyOf } from '../../base/index.ts'
+import { revisionKey } from '../../core/mvcc/index.ts'
+import { KeyValueView, mvccpb } from '../../proto/index.ts'
+import { type ByteSource, EtcdDatabase } from '../../storage/index.ts'
+import { checkedSnapshot, withSnapshotDiagnosis } from './snapshot-status.ts'
 
 export interface SnapshotChange {
   readonly key: Key

@@ -1,7 +1,7 @@
 // Status of a snapshot file, with the same hash and numbers as etcdutl's `snapshot status` from 3.6 on.
 
 import { crc32c } from '@node-rs/crc32'
-import { KeyValueView } from '../../proto/index.js'
+import { KeyValueView } from '../../proto/index.ts'
 import {
   BboltCorrupt,
   type ByteSource,
@@ -9,7 +9,7 @@ import {
   KeyTable,
   openSnapshot,
   snapshotProblem,
-} from '../../storage/index.js'
+} from '../../storage/index.ts'
 
 export interface SnapshotStatus {
   /** CRC-32C over names, keys and values of all buckets. */

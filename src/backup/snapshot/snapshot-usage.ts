@@ -1,11 +1,11 @@
 // Computes the usage by prefix of a snapshot file, as a member would report it after restoring that file. Keys are held
 // in memory, values are not.
 
-import { type Key, prefixEnd } from '../../base/index.js'
-import { IndexReader, KeyIndex, type UsageReport, runStepsToEnd } from '../../core/mvcc/index.js'
-import { KeyValueView, etcdserverpb, leaseBytesOf, messageOf, type quoratepb } from '../../proto/index.js'
-import { type ByteSource, EtcdDatabase } from '../../storage/index.js'
-import { checkedSnapshot, withSnapshotDiagnosis } from './snapshot-status.js'
+import { type Key, prefixEnd } from '../../base/index.ts'
+import { IndexReader, KeyIndex, type UsageReport, runStepsToEnd } from '../../core/mvcc/index.ts'
+import { KeyValueView, etcdserverpb, leaseBytesOf, messageOf, type quoratepb } from '../../proto/index.ts'
+import { type ByteSource, EtcdDatabase } from '../../storage/index.ts'
+import { checkedSnapshot, withSnapshotDiagnosis } from './snapshot-status.ts'
 
 /**
  * Computes the usage of the keys under `prefix` in a snapshot file.

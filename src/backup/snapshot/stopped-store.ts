@@ -2,12 +2,12 @@
 //
 // Both hold the store's lock. So they wait for a running member to stop, and a starting member waits for them.
 
-import { type Index, NO_INDEX, asError, untilAborted } from '../../base/index.js'
-import { collectBatch } from '../../core/apply/index.js'
-import { hintOf } from '../../core/mvcc/index.js'
-import { type Backend, type Clock, FileLocked, type FileSystem, silentLogger, sleep } from '../../env/index.js'
-import { type LoadedState, appliedIndexOf, loadState } from '../../member/index.js'
-import { Keyring, type SecretKey, sealedFileSystem } from '../../storage/encryption/index.js'
+import { type Index, NO_INDEX, asError, untilAborted } from '../../base/index.ts'
+import { collectBatch } from '../../core/apply/index.ts'
+import { hintOf } from '../../core/mvcc/index.ts'
+import { type Backend, type Clock, FileLocked, type FileSystem, silentLogger, sleep } from '../../env/index.ts'
+import { type LoadedState, appliedIndexOf, loadState } from '../../member/index.ts'
+import { Keyring, type SecretKey, sealedFileSystem } from '../../storage/encryption/index.ts'
 import {
   BackendLocked,
   type DiskStoreOptions,
@@ -18,9 +18,9 @@ import {
   snapDirIn,
   surveyStore,
   withSource,
-} from '../../storage/index.js'
-import { type KvHash, unavailableRevisionError } from './snapshot-hash.js'
-import { offlineLoadOptions } from './verify.js'
+} from '../../storage/index.ts'
+import { type KvHash, unavailableRevisionError } from './snapshot-hash.ts'
+import { offlineLoadOptions } from './verify.ts'
 
 const LOCK_RETRY_MS = 100
 

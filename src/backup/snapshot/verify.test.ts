@@ -1,5 +1,5 @@
 import t from 'tap'
-import { type VerifiedDir, dirsWithNewestLog } from './verify.js'
+import { type VerifiedDir, dirsWithNewestLog } from './verify.ts'
 
 const dir = (dataDir: string, lastTerm: number, last: number, problem?: string, cluster = 'c1'): VerifiedDir => ({
   dataDir,

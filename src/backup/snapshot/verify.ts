@@ -1,12 +1,12 @@
 // Verifies a data directory, ours or etcd's, and reports its contents and problems.
 
 import { crc32c } from '@node-rs/crc32'
-import { hexId, errorText } from '../../base/index.js'
-import type { Backend, Clock, FileSystem, Logger, StoreDirectory } from '../../env/index.js'
-import { Keyring, type SecretKey, sealedFileSystem } from '../../storage/encryption/index.js'
-import { noMetrics, silentLogger } from '../../env/index.js'
-import { type LoadOptions, loadState } from '../../member/index.js'
-import { hintOf } from '../../core/mvcc/index.js'
+import { hexId, errorText } from '../../base/index.ts'
+import type { Backend, Clock, FileSystem, Logger, StoreDirectory } from '../../env/index.ts'
+import { Keyring, type SecretKey, sealedFileSystem } from '../../storage/encryption/index.ts'
+import { noMetrics, silentLogger } from '../../env/index.ts'
+import { type LoadOptions, loadState } from '../../member/index.ts'
+import { hintOf } from '../../core/mvcc/index.ts'
 import {
   EtcdDatabase,
   databaseIn,
@@ -21,7 +21,7 @@ import {
   storeMismatch,
   walDirIn,
   withSource,
-} from '../../storage/index.js'
+} from '../../storage/index.ts'
 
 export interface VerifyOptions {
   readonly fs: FileSystem

@@ -1,6 +1,6 @@
 // API for operators and set-up scripts: users, roles and members. Only types, like api.ts.
 
-import type { CallOptions, Data, Keys } from './call-api.js'
+import type { CallOptions, Data, Keys } from './call-api.ts'
 
 export type Access = 'read' | 'write' | 'readwrite'
 

@@ -1,6 +1,6 @@
 // Types of leases, and of the locks and elections that are built on them.
 
-import type { CallOptions, Data } from './call-api.js'
+import type { CallOptions, Data } from './call-api.ts'
 
 export interface LeaseOptions extends CallOptions {
   /** Renews the lease until it is revoked or lost. Default: true. */

@@ -1,8 +1,8 @@
 import t from 'tap'
-import type { EtcdError } from '../api.js'
-import { etcdserverpb } from '../../proto/index.js'
-import { type Link, type LinkOptions, NotSent, etcdErrorFromCode } from '../link/link.js'
-import { ServerChannel } from './channel.js'
+import type { EtcdError } from '../api.ts'
+import { etcdserverpb } from '../../proto/index.ts'
+import { type Link, type LinkOptions, NotSent, etcdErrorFromCode } from '../link/link.ts'
+import { ServerChannel } from './channel.ts'
 
 const { KVService } = etcdserverpb
 const UNAVAILABLE = 14

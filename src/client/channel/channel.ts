@@ -1,18 +1,18 @@
 // A client's channel to its servers, and its lifetime: calls in flight when it closes still get their responses.
 
-import { EMPTY_BYTES } from '../../base/index.js'
-import type { Clock } from '../../env/index.js'
-import { etcdserverpb } from '../../proto/index.js'
-import { type CallHook, type CallOptions, EtcdError } from '../api.js'
-import type { TypedMethod, ServiceName, UnaryCalls, UnaryOptions } from '../link/link.js'
-import { LockQueueKeys } from './queue-key.js'
-import { PutLeases } from './put-leases.js'
-import { type Report, reportTo } from './reports.js'
-import { Renewals } from './renewals.js'
-import { hasCode } from '../link/retry.js'
-import { Servers, type ServersOptions, type StreamOptions } from '../failover/servers.js'
-import { isEndless, pause, withCombinedSignal } from '../link/signals.js'
-import { Watches } from './watches.js'
+import { EMPTY_BYTES } from '../../base/index.ts'
+import type { Clock } from '../../env/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
+import { type CallHook, type CallOptions, EtcdError } from '../api.ts'
+import type { TypedMethod, ServiceName, UnaryCalls, UnaryOptions } from '../link/link.ts'
+import { LockQueueKeys } from './queue-key.ts'
+import { PutLeases } from './put-leases.ts'
+import { type Report, reportTo } from './reports.ts'
+import { Renewals } from './renewals.ts'
+import { hasCode } from '../link/retry.ts'
+import { Servers, type ServersOptions, type StreamOptions } from '../failover/servers.ts'
+import { isEndless, pause, withCombinedSignal } from '../link/signals.ts'
+import { Watches } from './watches.ts'
 
 export interface Channel extends UnaryCalls {
   readonly clock: Pick<Clock, 'monotonicMs' | 'after'>

@@ -4,14 +4,14 @@
 //
 // Requests of `Auth` and `Cluster` pass unchanged: they concern the whole cluster.
 
-import { prefixEndBytes } from '../../base/index.js'
-import { etcdserverpb, mvccpb } from '../../proto/index.js'
-import { type CallOptions, EtcdError } from '../api.js'
-import type { KeyRange } from '../requests/data.js'
-import { FenceCompare } from '../requests/requests.js'
-import type { TypedMethod, ServiceName, UnaryOptions } from '../link/link.js'
-import type { Lifetime, Channel } from './channel.js'
-import type { StreamOptions } from '../failover/servers.js'
+import { prefixEndBytes } from '../../base/index.ts'
+import { etcdserverpb, mvccpb } from '../../proto/index.ts'
+import { type CallOptions, EtcdError } from '../api.ts'
+import type { KeyRange } from '../requests/data.ts'
+import { FenceCompare } from '../requests/requests.ts'
+import type { TypedMethod, ServiceName, UnaryOptions } from '../link/link.ts'
+import type { Lifetime, Channel } from './channel.ts'
+import type { StreamOptions } from '../failover/servers.ts'
 
 const EMPTY_KEY = 'etcdserver: key is not provided'
 

@@ -15,9 +15,9 @@
 // Rejected: renewing a key's lease for its next value. A renewal cannot be part of the put, so a failed put would
 // prolong the old value. And a program that revokes the old value's lease would delete the new one.
 
-import { type LeaseId, TextMap } from '../../base/index.js'
-import { etcdserverpb } from '../../proto/index.js'
-import type { UnaryCalls } from '../link/link.js'
+import { type LeaseId, TextMap } from '../../base/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
+import type { UnaryCalls } from '../link/link.ts'
 
 /** Memory for remembered keys. Beyond it, those that were written longest ago are forgotten. */
 const BYTES_MAX = 8 * 1024 * 1024

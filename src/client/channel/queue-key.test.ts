@@ -1,8 +1,8 @@
 import t from 'tap'
-import { HandClock } from '#support/env.js'
-import { etcdserverpb } from '../../proto/index.js'
-import type { Lease } from '../api.js'
-import { type LockQueueKey, LockQueueKeys } from './queue-key.js'
+import { HandClock } from '#support/env.ts'
+import { etcdserverpb } from '../../proto/index.ts'
+import type { Lease } from '../api.ts'
+import { type LockQueueKey, LockQueueKeys } from './queue-key.ts'
 
 const REMEMBERED = 100_000
 

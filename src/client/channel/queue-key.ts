@@ -21,15 +21,15 @@
 // restore from a snapshot, the store can assign the same revision again; a claim whose key gets such a revision starts
 // over (queue-key.test.ts, and the simulation of client.test.ts).
 
-import { TextMap, untilAborted } from '../../base/index.js'
-import type { Timer } from '../../env/index.js'
-import { etcdserverpb } from '../../proto/index.js'
-import { EtcdError, type Lease } from '../api.js'
-import { historyPositionOf } from '../requests/history.js'
-import type { UnaryCalls } from '../link/link.js'
-import { guardToCompares, firstKeyValue, toRequestOp } from '../requests/requests.js'
-import { type BackoffChannel, backOffMs, retryTransient } from '../link/retry.js'
-import { onAbort } from '../link/signals.js'
+import { TextMap, untilAborted } from '../../base/index.ts'
+import type { Timer } from '../../env/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
+import { EtcdError, type Lease } from '../api.ts'
+import { historyPositionOf } from '../requests/history.ts'
+import type { UnaryCalls } from '../link/link.ts'
+import { guardToCompares, firstKeyValue, toRequestOp } from '../requests/requests.ts'
+import { type BackoffChannel, backOffMs, retryTransient } from '../link/retry.ts'
+import { onAbort } from '../link/signals.ts'
 
 /**
  * Longest interval between checks for a key whose creation got no response. The checks end after `SUSPECT_MS`. A key

@@ -1,8 +1,8 @@
 import t from 'tap'
-import type { Lease } from '../api.js'
-import { etcdErrorFromCode } from '../link/link.js'
-import { type FakeCluster, fakeCluster } from '#support/client/links.js'
-import { matches } from '#support/match.js'
+import type { Lease } from '../api.ts'
+import { etcdErrorFromCode } from '../link/link.ts'
+import { type FakeCluster, fakeCluster } from '#support/client/links.ts'
+import { matches } from '#support/match.ts'
 
 const KEEP_ALIVE = 'LeaseKeepAlive'
 const [UNKNOWN, PERMISSION_DENIED, UNAUTHENTICATED] = [2, 7, 16]

@@ -7,14 +7,14 @@
 // Invariant: a response is credited to the oldest unanswered request for its lease on its stream, so a lease never
 // seems to last longer than it does (renewals.test.ts).
 
-import type { LeaseId } from '../../base/index.js'
-import type { Clock, Timer } from '../../env/index.js'
-import { etcdserverpb } from '../../proto/index.js'
-import { EtcdError } from '../api.js'
-import { isTransient } from '../link/error-kinds.js'
-import type { Link } from '../link/link.js'
-import { AdaptiveTimeout } from '../failover/probes.js'
-import { type Servers, failoverBackoffMs } from '../failover/servers.js'
+import type { LeaseId } from '../../base/index.ts'
+import type { Clock, Timer } from '../../env/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
+import { EtcdError } from '../api.ts'
+import { isTransient } from '../link/error-kinds.ts'
+import type { Link } from '../link/link.ts'
+import { AdaptiveTimeout } from '../failover/probes.ts'
+import { type Servers, failoverBackoffMs } from '../failover/servers.ts'
 
 type Request = etcdserverpb.LeaseKeepAliveRequest
 type Response = etcdserverpb.LeaseKeepAliveResponse

@@ -1,9 +1,9 @@
 // Tells the program what its locks, elections, watches and maps do in the background, so that none of them waits or
 // repeats in silence.
 
-import { asError, errorText } from '../../base/index.js'
-import type { ClientEvent, ReportEvent } from '../api.js'
-import { needsOperator } from '../link/error-kinds.js'
+import { asError, errorText } from '../../base/index.ts'
+import type { ClientEvent, ReportEvent } from '../api.ts'
+import { needsOperator } from '../link/error-kinds.ts'
 
 export type Report = (event: Omit<ReportEvent, 'endpoint' | 'error'> & { readonly error: unknown }) => void
 

@@ -16,12 +16,12 @@
 // etcd's proxy never reports progress, so a silent stream is tested by creating a watcher and canceling it at once. The
 // stream counts as dead only if no bytes at all arrive on it.
 
-import type { Timer } from '../../env/index.js'
-import { etcdserverpb } from '../../proto/index.js'
-import { EtcdError } from '../api.js'
-import type { TypedMethod, ServiceName } from '../link/link.js'
-import { type BackoffChannel, backOffMs } from '../link/retry.js'
-import type { StreamOptions } from '../failover/servers.js'
+import type { Timer } from '../../env/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
+import { EtcdError } from '../api.ts'
+import type { TypedMethod, ServiceName } from '../link/link.ts'
+import { type BackoffChannel, backOffMs } from '../link/retry.ts'
+import type { StreamOptions } from '../failover/servers.ts'
 
 type Request = etcdserverpb.WatchRequest
 type Response = etcdserverpb.WatchResponse

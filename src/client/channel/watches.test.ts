@@ -1,7 +1,7 @@
 import t from 'tap'
-import { fakeCluster } from '#support/client/links.js'
-import { etcdserverpb, mvccpb } from '../../proto/index.js'
-import type { Link } from '../link/link.js'
+import { fakeCluster } from '#support/client/links.ts'
+import { etcdserverpb, mvccpb } from '../../proto/index.ts'
+import type { Link } from '../link/link.ts'
 
 type Request = etcdserverpb.WatchRequest
 type Response = etcdserverpb.WatchResponse

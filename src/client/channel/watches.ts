@@ -7,8 +7,8 @@
 //
 // Rejected: a stream for every watch. Servers and proxies limit the streams of a connection, and calls need them too.
 
-import { onAbort } from '../link/signals.js'
-import { type SessionChannel, WatchSession } from './watch-session.js'
+import { onAbort } from '../link/signals.ts'
+import { type SessionChannel, WatchSession } from './watch-session.ts'
 
 /** Longest time for which writes wait for the server to confirm a new watch. */
 const HOLD_MS = 2_000

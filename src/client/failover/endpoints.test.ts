@@ -1,11 +1,11 @@
 import t from 'tap'
-import { etcdserverpb, messageOf, methodKindOf, quoratepb, v3electionpb, v3lockpb } from '../../proto/index.js'
-import { HandClock } from '#support/env.js'
-import { FakeMember } from '#support/client/links.js'
-import { matches } from '#support/match.js'
-import { EtcdError } from '../api.js'
-import { type Endpoint, Endpoints } from './endpoints.js'
-import { NotSent } from '../link/link.js'
+import { etcdserverpb, messageOf, methodKindOf, quoratepb, v3electionpb, v3lockpb } from '../../proto/index.ts'
+import { HandClock } from '#support/env.ts'
+import { FakeMember } from '#support/client/links.ts'
+import { matches } from '#support/match.ts'
+import { EtcdError } from '../api.ts'
+import { type Endpoint, Endpoints } from './endpoints.ts'
+import { NotSent } from '../link/link.ts'
 
 const { KVService, PutRequest, RangeRequest } = etcdserverpb
 const DIAL_MS = 2000

@@ -6,16 +6,16 @@
 //
 // All endpoints are dialed side by side, and the first connection wins, so a dead one delays nothing.
 
-import { parseEndpoint, untilAborted } from '../../base/index.js'
-import { errors, methodKindOf } from '../../proto/index.js'
-import { EtcdError } from '../api.js'
-import { type Link, type TypedMethod, NotSent, type ServiceName } from '../link/link.js'
-import { connectFailuresOf, withCause } from '../link/causes.js'
-import { LEARNER_ERROR_MESSAGE, isTransient, passes } from '../link/error-kinds.js'
-import { REQUIRE_LEADER, etcdErrorMessage } from '../link/retry.js'
-import { FIRST_ENDPOINT_HEAD_START_MS } from './search.js'
-import { Servers, type ServersOptions, failoverBackoffMs } from './servers.js'
-import { pause } from '../link/signals.js'
+import { parseEndpoint, untilAborted } from '../../base/index.ts'
+import { errors, methodKindOf } from '../../proto/index.ts'
+import { EtcdError } from '../api.ts'
+import { type Link, type TypedMethod, NotSent, type ServiceName } from '../link/link.ts'
+import { connectFailuresOf, withCause } from '../link/causes.ts'
+import { LEARNER_ERROR_MESSAGE, isTransient, passes } from '../link/error-kinds.ts'
+import { REQUIRE_LEADER, etcdErrorMessage } from '../link/retry.ts'
+import { FIRST_ENDPOINT_HEAD_START_MS } from './search.ts'
+import { Servers, type ServersOptions, failoverBackoffMs } from './servers.ts'
+import { pause } from '../link/signals.ts'
 
 /** A task that ran this long resets the backoff. */
 const STEADY_MS = 10_000

@@ -9,13 +9,13 @@
 // The connection to a silent member is replaced. With a single endpoint, such as a load balancer, a new connection is
 // the only way to reach another member.
 
-import type { Clock, Timer } from '../../env/index.js'
-import { etcdserverpb } from '../../proto/index.js'
-import { EtcdError } from '../api.js'
-import { type Link, type LinkOptions, NotSent } from '../link/link.js'
-import { LEARNER_ERROR_MESSAGE } from '../link/error-kinds.js'
-import { REQUIRE_LEADER, hasCode, etcdErrorMessage } from '../link/retry.js'
-import { onAbort } from '../link/signals.js'
+import type { Clock, Timer } from '../../env/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
+import { EtcdError } from '../api.ts'
+import { type Link, type LinkOptions, NotSent } from '../link/link.ts'
+import { LEARNER_ERROR_MESSAGE } from '../link/error-kinds.ts'
+import { REQUIRE_LEADER, hasCode, etcdErrorMessage } from '../link/retry.ts'
+import { onAbort } from '../link/signals.ts'
 
 /** Shortest wait for a response before another member is tried. */
 export const FAILOVER_DELAY_MS = 400

@@ -4,10 +4,10 @@
 // be cut off from its peers, where a write fails only after seconds and with an unknown outcome. So writes and streams
 // wait until a member has responded to a probe. Reads do not, since they can be repeated.
 
-import type { Link } from '../link/link.js'
-import { backOffMs } from '../link/retry.js'
-import { type PauseEnvironment, pause } from '../link/signals.js'
-import { canServe } from './probes.js'
+import type { Link } from '../link/link.ts'
+import { backOffMs } from '../link/retry.ts'
+import { type PauseEnvironment, pause } from '../link/signals.ts'
+import { canServe } from './probes.ts'
 
 /** The first link is tried this long before the others, so that it is the one chosen when all are healthy. */
 export const FIRST_ENDPOINT_HEAD_START_MS = 50

@@ -1,8 +1,8 @@
 import t from 'tap'
-import { etcdserverpb } from '../../proto/index.js'
-import { EtcdError } from '../api.js'
-import { type FakeCluster, fakeCluster } from '#support/client/links.js'
-import { matches, rejects } from '#support/match.js'
+import { etcdserverpb } from '../../proto/index.ts'
+import { EtcdError } from '../api.ts'
+import { type FakeCluster, fakeCluster } from '#support/client/links.ts'
+import { matches, rejects } from '#support/match.ts'
 
 const { WatchService, WatchRequest } = etcdserverpb
 

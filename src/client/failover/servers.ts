@@ -12,12 +12,12 @@
 // connection instead. After each move, writes and streams wait for a server that has shown that it can serve
 // (`search.ts`).
 
-import { type Clock, type Timer, pause as pauseUntil } from '../../env/index.js'
-import { etcdserverpb } from '../../proto/index.js'
-import { type ClientEvent, EtcdError } from '../api.js'
-import { type Link, type TypedMethod, NotSent, type ServiceName } from '../link/link.js'
-import { FAILOVER_DELAY_MS, AdaptiveTimeout, Probes, canServe } from './probes.js'
-import { HealthyMemberSearch } from './search.js'
+import { type Clock, type Timer, pause as pauseUntil } from '../../env/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
+import { type ClientEvent, EtcdError } from '../api.ts'
+import { type Link, type TypedMethod, NotSent, type ServiceName } from '../link/link.ts'
+import { FAILOVER_DELAY_MS, AdaptiveTimeout, Probes, canServe } from './probes.ts'
+import { HealthyMemberSearch } from './search.ts'
 import {
   ALLOW_REDIRECT_HEADERS,
   NO_LEADER,
@@ -25,9 +25,9 @@ import {
   REQUIRE_LEADER,
   backOffMs,
   etcdErrorMessage,
-} from '../link/retry.js'
-import { LEARNER_ERROR_MESSAGE, PROPOSAL_DROPPED, kindOf } from '../link/error-kinds.js'
-import { type PauseEnvironment, pause, withoutListenerLimit } from '../link/signals.js'
+} from '../link/retry.ts'
+import { LEARNER_ERROR_MESSAGE, PROPOSAL_DROPPED, kindOf } from '../link/error-kinds.ts'
+import { type PauseEnvironment, pause, withoutListenerLimit } from '../link/signals.ts'
 
 /** Time for which a server that did not respond is used only when all others are lost. */
 const REST_MS = 10_000

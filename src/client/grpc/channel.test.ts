@@ -3,9 +3,9 @@ import { once } from 'node:events'
 import { type ServerHttp2Stream, createServer as createHttp2Server } from 'node:http2'
 import { type AddressInfo, type Socket, createServer } from 'node:net'
 import t, { type Test } from 'tap'
-import { textCodec } from '#support/net.js'
-import { parseEndpoint } from '../../base/index.js'
-import { GrpcChannel } from './channel.js'
+import { textCodec } from '#support/net.ts'
+import { parseEndpoint } from '../../base/index.ts'
+import { GrpcChannel } from './channel.ts'
 
 /** Returns a channel to a server that never responds, and the server's side of the first connection. */
 async function silentServer(t: Test, scheme: string, settings = {}): Promise<[GrpcChannel, Promise<Socket>]> {

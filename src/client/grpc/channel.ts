@@ -11,11 +11,11 @@ import {
   connectivityState,
   status,
 } from '@grpc/grpc-js'
-import { type ClientEndpoint, bufferOf } from '../../base/index.js'
-import { type Clock, Code, type Codec } from '../../env/index.js'
-import type { TypedMethod } from '../link/link.js'
-import { type ClientTls, withConnectHook, credentialsOf, lastHookError } from './credentials.js'
-import { isEndless } from '../link/signals.js'
+import { type ClientEndpoint, bufferOf } from '../../base/index.ts'
+import { type Clock, Code, type Codec } from '../../env/index.ts'
+import type { TypedMethod } from '../link/link.ts'
+import { type ClientTls, withConnectHook, credentialsOf, lastHookError } from './credentials.ts'
+import { isEndless } from '../link/signals.ts'
 import {
   type Http2Session,
   abortableDials,
@@ -23,10 +23,10 @@ import {
   onEndWithoutStatus,
   http2SessionOf,
   directStreamWriter,
-} from './internals.js'
-import type { TargetResolver } from './resolver.js'
-import { routeTo } from './route.js'
-import type { ReplacedConnection } from './dead-connection-detector.js'
+} from './internals.ts'
+import type { TargetResolver } from './resolver.ts'
+import { routeTo } from './route.ts'
+import type { ReplacedConnection } from './dead-connection-detector.ts'
 
 export interface ChannelOptions {
   readonly clock: Pick<Clock, 'wallMs'>

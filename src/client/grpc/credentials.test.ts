@@ -1,8 +1,8 @@
 import { Socket } from 'node:net'
 import t from 'tap'
-import { rejects } from '#support/match.js'
-import type { ClientEndpoint } from '../../base/index.js'
-import { credentialsOf } from './credentials.js'
+import { rejects } from '#support/match.ts'
+import type { ClientEndpoint } from '../../base/index.ts'
+import { credentialsOf } from './credentials.ts'
 
 t.test('a reset while the certificate files are read fails the connection, not the process', async (t) => {
   const socket = new Socket()

@@ -5,8 +5,8 @@
 import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import { type ChannelCredentials, credentials } from '@grpc/grpc-js'
-import { type ClientEndpoint, isIp } from '../../base/index.js'
-import { type ServerVerifyOptions, serverCertificateError, deferredVerifyContext } from '../../trust/index.js'
+import { type ClientEndpoint, isIp } from '../../base/index.ts'
+import { type ServerVerifyOptions, serverCertificateError, deferredVerifyContext } from '../../trust/index.ts'
 
 export interface ClientTls {
   /** CA certificates in PEM. If undefined, `DefaultCas` decides which CAs are trusted. */

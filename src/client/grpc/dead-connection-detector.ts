@@ -1,7 +1,7 @@
 // Detects a dead connection by the absence of bytes, as grpc-go does. grpc-js waits for the acknowledgement of its ping
 // alone, which on a slow link arrives behind megabytes of a response.
 
-import type { Clock, Timer } from '../../env/index.js'
+import type { Clock, Timer } from '../../env/index.ts'
 
 interface GuardedSocket {
   readonly bytesRead: number

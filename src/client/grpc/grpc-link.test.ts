@@ -2,12 +2,12 @@ import { once } from 'node:events'
 import { type ServerHttp2Stream, createServer as createHttp2Server } from 'node:http2'
 import { type AddressInfo, type Socket, connect, createServer } from 'node:net'
 import t, { type Test } from 'tap'
-import { until } from '#support/base.js'
-import { FAR_MS, HandClock } from '#support/env.js'
-import { textCodec } from '#support/net.js'
-import type { EtcdError } from '../api.js'
-import { NotSent } from '../link/link.js'
-import { GrpcLink } from './grpc-link.js'
+import { until } from '#support/base.ts'
+import { FAR_MS, HandClock } from '#support/env.ts'
+import { textCodec } from '#support/net.ts'
+import type { EtcdError } from '../api.ts'
+import { NotSent } from '../link/link.ts'
+import { GrpcLink } from './grpc-link.ts'
 
 const METHOD = { name: 'Wait', kind: 'unary', request: textCodec, response: textCodec } as const
 const ignore = (): void => undefined

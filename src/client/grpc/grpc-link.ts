@@ -1,17 +1,17 @@
 // Link to an etcd server over gRPC.
 
-import { isTlsDowngrade, parseEndpoint } from '../../base/index.js'
-import { type Clock, Code } from '../../env/index.js'
-import { etcdserverpb } from '../../proto/index.js'
-import type { ClientEvent } from '../api.js'
-import { GrpcChannel, asCallFailure, isOutOfStreamIds } from './channel.js'
+import { isTlsDowngrade, parseEndpoint } from '../../base/index.ts'
+import { type Clock, Code } from '../../env/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
+import type { ClientEvent } from '../api.ts'
+import { GrpcChannel, asCallFailure, isOutOfStreamIds } from './channel.ts'
 import {
   type ClientTls,
   type DefaultCas,
   type TlsHandshake,
   credentialsOf,
   handshakeCredentials,
-} from './credentials.js'
+} from './credentials.ts'
 import {
   type Link,
   type LinkOptions,
@@ -20,12 +20,12 @@ import {
   type ServiceName,
   etcdErrorFromCode,
   notConnected,
-} from '../link/link.js'
-import type { ConnectFailure } from '../link/causes.js'
-import { ProxyFailed } from './proxy.js'
-import type { TargetResolver } from './resolver.js'
-import { DeadConnectionDetector, closeIfDead } from './dead-connection-detector.js'
-import { type LoginClock, type User, UserChannel } from './user-channel.js'
+} from '../link/link.ts'
+import type { ConnectFailure } from '../link/causes.ts'
+import { ProxyFailed } from './proxy.ts'
+import type { TargetResolver } from './resolver.ts'
+import { DeadConnectionDetector, closeIfDead } from './dead-connection-detector.ts'
+import { type LoginClock, type User, UserChannel } from './user-channel.ts'
 
 export interface GrpcLinkOptions {
   readonly clock: Pick<Clock, 'wallMs'> & LoginClock

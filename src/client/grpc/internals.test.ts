@@ -3,7 +3,7 @@ import { type ServerHttp2Stream, createServer } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import { Client, credentials } from '@grpc/grpc-js'
 import t from 'tap'
-import { onEndWithoutStatus } from './internals.js'
+import { onEndWithoutStatus } from './internals.ts'
 
 const HEADERS = { ':status': 200, 'content-type': 'application/grpc' }
 

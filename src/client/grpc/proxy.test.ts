@@ -2,9 +2,9 @@ import { once } from 'node:events'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import { text as textOf } from 'node:stream/consumers'
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { matches } from '#support/match.js'
-import { openTunnel, proxyFor } from './proxy.js'
+import { seededRandom } from '#support/base.ts'
+import { matches } from '#support/match.ts'
+import { openTunnel, proxyFor } from './proxy.ts'
 
 const PROXY = 'http://proxy.test:3128'
 

@@ -3,8 +3,8 @@
 
 import { request } from 'node:http'
 import type { Socket } from 'node:net'
-import { type ClientEndpoint, errorCode, isIp, networkContains, parseNetwork } from '../../base/index.js'
-import type { ConnectFailure } from '../link/causes.js'
+import { type ClientEndpoint, errorCode, isIp, networkContains, parseNetwork } from '../../base/index.ts'
+import type { ConnectFailure } from '../link/causes.ts'
 
 /** Returns the proxy for the server at `url`; undefined if it is dialed directly. */
 export const proxyFor = (url: string, env: NodeJS.ProcessEnv = process.env): URL | undefined => {

@@ -2,10 +2,10 @@ import { once } from 'node:events'
 import { createServer } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import t from 'tap'
-import { rejects } from '#support/match.js'
-import { stayAwake, systemClock as clock } from '../../host/index.js'
-import { GrpcLink } from './grpc-link.js'
-import { createTargetResolver } from './resolver.js'
+import { rejects } from '#support/match.ts'
+import { stayAwake, systemClock as clock } from '../../host/index.ts'
+import { GrpcLink } from './grpc-link.ts'
+import { createTargetResolver } from './resolver.ts'
 
 const PATIENT_MS = 60_000
 

@@ -2,8 +2,8 @@
 // two threads, and each unanswered lookup blocks one of them for seconds.
 
 import { type ChannelOptions, experimental, status } from '@grpc/grpc-js'
-import { type HostPort, errorText, splitHostPort } from '../../base/index.js'
-import type { Clock, Timer } from '../../env/index.js'
+import { type HostPort, errorText, splitHostPort } from '../../base/index.ts'
+import type { Clock, Timer } from '../../env/index.ts'
 
 interface NameLookup {
   /** Returns at least one address. `host` may itself be an IP address. */

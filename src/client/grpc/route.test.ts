@@ -1,7 +1,7 @@
 import t from 'tap'
-import { parseEndpoint } from '../../base/index.js'
-import { credentialsOf } from './credentials.js'
-import { routeTo } from './route.js'
+import { parseEndpoint } from '../../base/index.ts'
+import { credentialsOf } from './credentials.ts'
+import { routeTo } from './route.ts'
 
 t.test('a direct route ignores the proxy of the environment, and still dials the given address', async (t) => {
   const { env } = process

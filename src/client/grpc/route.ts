@@ -5,9 +5,9 @@
 // Differs: a proxy without a port is dialed on port 80, as everywhere else; grpc-go takes 443.
 
 import type { ChannelCredentials } from '@grpc/grpc-js'
-import { type ClientEndpoint, endpointHost, joinHostPort } from '../../base/index.js'
-import { openTunnel, proxyOf } from './proxy.js'
-import { withConnectHook } from './credentials.js'
+import { type ClientEndpoint, endpointHost, joinHostPort } from '../../base/index.ts'
+import { openTunnel, proxyOf } from './proxy.ts'
+import { withConnectHook } from './credentials.ts'
 
 export interface ChannelRoute {
   /** Target that the channel dials. */

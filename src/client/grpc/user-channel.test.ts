@@ -1,9 +1,9 @@
 import t from 'tap'
-import { HandClock } from '#support/env.js'
-import { Code } from '../../env/index.js'
-import { etcdserverpb } from '../../proto/index.js'
-import { type ChannelCallOptions, type GrpcChannel, createCallFailure } from './channel.js'
-import { UserChannel } from './user-channel.js'
+import { HandClock } from '#support/env.ts'
+import { Code } from '../../env/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
+import { type ChannelCallOptions, type GrpcChannel, createCallFailure } from './channel.ts'
+import { UserChannel } from './user-channel.ts'
 
 const { KVService, RangeRequest } = etcdserverpb
 

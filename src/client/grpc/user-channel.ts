@@ -4,17 +4,17 @@
 // it executes the call, so the call is repeated with a new token. A stream is repeated only before its first response.
 // The server refuses a watch within its stream, by a first response that cancels it.
 
-import { untilAborted } from '../../base/index.js'
-import { type Clock, Code, type Timer } from '../../env/index.js'
-import { etcdserverpb } from '../../proto/index.js'
+import { untilAborted } from '../../base/index.ts'
+import { type Clock, Code, type Timer } from '../../env/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
 import {
   type CallFailure,
   type ChannelCallOptions,
   type GrpcChannel,
   asCallFailure,
   createCallFailure,
-} from './channel.js'
-import type { TypedMethod } from '../link/link.js'
+} from './channel.ts'
+import type { TypedMethod } from '../link/link.ts'
 
 export interface User {
   readonly name: string

@@ -1,7 +1,7 @@
 // Causes of the client's own errors, for the code that handles them. Messages are for people, and no code may match
 // them. A cause is a hidden property, so that it does not become part of `EtcdError`'s interface.
 
-import type { EtcdError } from '../api/call-api.js'
+import type { EtcdError } from '../api/call-api.ts'
 
 /** Why one endpoint took no call. */
 export interface ConnectFailure {

@@ -4,7 +4,7 @@
 // mistake. Once the server has accepted the operation, the same error means that something has changed, and an operator
 // can change it back.
 
-import { type ErrorCode, EtcdError } from '../api/call-api.js'
+import { type ErrorCode, EtcdError } from '../api/call-api.ts'
 
 /**
  * A learner returns this error before it executes the request. A member that has lost its data is a learner for a

@@ -1,9 +1,9 @@
 // Interface to one server, whether it is reached over gRPC or runs in this process.
 
-import { withoutSecrets } from '../../base/index.js'
-import { Code, type Codec, type Method, type Status } from '../../env/index.js'
-import { type CallOptions, EtcdError, type ErrorCode } from '../api.js'
-import { type ConnectFailure, withCause } from './causes.js'
+import { withoutSecrets } from '../../base/index.ts'
+import { Code, type Codec, type Method, type Status } from '../../env/index.ts'
+import { type CallOptions, EtcdError, type ErrorCode } from '../api.ts'
+import { type ConnectFailure, withCause } from './causes.ts'
 
 export interface ServiceName {
   readonly name: string

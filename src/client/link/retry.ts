@@ -8,10 +8,10 @@
 //   (1) Only with another endpoint, since a member may be a learner for good.
 //   (2) The write may have been executed.
 
-import type { Clock } from '../../env/index.js'
-import { EtcdError } from '../api.js'
-import { type Stage, passes } from './error-kinds.js'
-import { pause } from './signals.js'
+import type { Clock } from '../../env/index.ts'
+import { EtcdError } from '../api.ts'
+import { type Stage, passes } from './error-kinds.ts'
+import { pause } from './signals.ts'
 
 const PAUSE_MS = 50
 const PAUSE_MS_MAX = 2000

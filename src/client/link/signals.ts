@@ -1,5 +1,5 @@
 import { setMaxListeners } from 'node:events'
-import type { Clock } from '../../env/index.js'
+import type { Clock } from '../../env/index.ts'
 
 /**
  * Removes the limit of ten listeners, above which Node.js warns of leaks: many calls may share a signal. `fetch` does

@@ -8,8 +8,8 @@
 // the function has read. That key never gets its old revision back, so only one of the two commits can succeed. A key
 // that was missing gives no such guarantee, since another client may delete it again.
 
-import { TextMap, untilAborted } from '../../base/index.js'
-import { etcdserverpb } from '../../proto/index.js'
+import { TextMap, untilAborted } from '../../base/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
 import type {
   Atomic,
   CallOptions,
@@ -20,9 +20,9 @@ import type {
   Operation,
   PutOptions,
   WriteOptions,
-} from '../api.js'
-import { EtcdError } from '../api.js'
-import { checkAfterValue } from '../requests/arguments.js'
+} from '../api.ts'
+import { EtcdError } from '../api.ts'
+import { checkAfterValue } from '../requests/arguments.ts'
 import {
   type KeyRange,
   bytesOf,
@@ -32,13 +32,13 @@ import {
   prefixToKeyRange,
   utf8Text,
   withToJson,
-} from '../requests/data.js'
-import type { Channel } from '../channel/channel.js'
-import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.js'
-import { guardToCompares, guardsToCompares, conditionFailedError, toRequestOp } from '../requests/requests.js'
-import { isTransient, wasNotExecuted } from '../link/error-kinds.js'
-import { backOff, hasCode } from '../link/retry.js'
-import { guardedTxn } from '../requests/guarded-txn.js'
+} from '../requests/data.ts'
+import type { Channel } from '../channel/channel.ts'
+import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.ts'
+import { guardToCompares, guardsToCompares, conditionFailedError, toRequestOp } from '../requests/requests.ts'
+import { isTransient, wasNotExecuted } from '../link/error-kinds.ts'
+import { backOff, hasCode } from '../link/retry.ts'
+import { guardedTxn } from '../requests/guarded-txn.ts'
 
 const PAUSE_MS_MAX = 64
 

@@ -1,13 +1,13 @@
 // Implements `AuthApi`.
 
-import { authpb, etcdserverpb } from '../../proto/index.js'
-import type { Access, AuthApi, Permission } from '../api/admin-api.js'
-import type { CallOptions, Keys } from '../api.js'
-import { type KeyRange, textOrBytes, singleKeyRange, prefixToKeyRange, toKeyRange } from '../requests/data.js'
-import type { TypedMethod } from '../link/link.js'
-import type { Channel } from '../channel/channel.js'
-import { checkText, describe } from '../requests/arguments.js'
-import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.js'
+import { authpb, etcdserverpb } from '../../proto/index.ts'
+import type { Access, AuthApi, Permission } from '../api/admin-api.ts'
+import type { CallOptions, Keys } from '../api.ts'
+import { type KeyRange, textOrBytes, singleKeyRange, prefixToKeyRange, toKeyRange } from '../requests/data.ts'
+import type { TypedMethod } from '../link/link.ts'
+import type { Channel } from '../channel/channel.ts'
+import { checkText, describe } from '../requests/arguments.ts'
+import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.ts'
 
 const { AuthService } = etcdserverpb
 const { methods } = AuthService

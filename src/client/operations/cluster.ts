@@ -1,14 +1,14 @@
 // Implements `ClusterApi`.
 
-import type { MemberId } from '../../base/index.js'
-import { etcdserverpb } from '../../proto/index.js'
-import type { ClusterApi, MemberInfo } from '../api/admin-api.js'
-import { type CallOptions, EtcdError } from '../api.js'
-import { memberIdOf, peerUrlsOf } from '../requests/arguments.js'
-import { withToJson } from '../requests/data.js'
-import type { TypedMethod, ServiceName, UnaryOptions } from '../link/link.js'
-import type { Channel } from '../channel/channel.js'
-import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.js'
+import type { MemberId } from '../../base/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
+import type { ClusterApi, MemberInfo } from '../api/admin-api.ts'
+import { type CallOptions, EtcdError } from '../api.ts'
+import { memberIdOf, peerUrlsOf } from '../requests/arguments.ts'
+import { withToJson } from '../requests/data.ts'
+import type { TypedMethod, ServiceName, UnaryOptions } from '../link/link.ts'
+import type { Channel } from '../channel/channel.ts'
+import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.ts'
 
 const { AlarmAction, ClusterService, MaintenanceService } = etcdserverpb
 

@@ -8,8 +8,8 @@
 // Any state leads to `ended`: the caller gives up or releases, the lease or the key is lost, or the client closes. The
 // signal aborts first, and then the key is withdrawn (`queue-key.ts`).
 
-import { errorText, hexId, untilAborted } from '../../base/index.js'
-import { etcdserverpb } from '../../proto/index.js'
+import { errorText, hexId, untilAborted } from '../../base/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
 import {
   type Data,
   type EtcdClient,
@@ -19,21 +19,21 @@ import {
   type Lease,
   type Lock,
   type TurnOptions,
-} from '../api.js'
-import { queueName } from '../requests/arguments.js'
-import { bytesOf, singleKeyRange, prefixToKeyRange } from '../requests/data.js'
-import { type HistoryPosition, checkNotRestored, historyPositionOf } from '../requests/history.js'
-import { checkLockKeyHasLease, inTheWayError, leaderOf } from './leader.js'
-import { ClientLease } from './lease.js'
-import type { Channel } from '../channel/channel.js'
-import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.js'
-import { DedicatedLeaseKey, type LockQueueKey } from '../channel/queue-key.js'
-import { refusalReporter } from '../channel/reports.js'
-import { WHOLE_KEY, guardToCompares, firstKeyValue, toRequestOp } from '../requests/requests.js'
-import type { Stage } from '../link/error-kinds.js'
-import { type TransientRetryOptions, hasCode, retryTransient } from '../link/retry.js'
-import { isEndless, onAbort, withCombinedSignal } from '../link/signals.js'
-import { ClientWatch } from './watch.js'
+} from '../api.ts'
+import { queueName } from '../requests/arguments.ts'
+import { bytesOf, singleKeyRange, prefixToKeyRange } from '../requests/data.ts'
+import { type HistoryPosition, checkNotRestored, historyPositionOf } from '../requests/history.ts'
+import { checkLockKeyHasLease, inTheWayError, leaderOf } from './leader.ts'
+import { ClientLease } from './lease.ts'
+import type { Channel } from '../channel/channel.ts'
+import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.ts'
+import { DedicatedLeaseKey, type LockQueueKey } from '../channel/queue-key.ts'
+import { refusalReporter } from '../channel/reports.ts'
+import { WHOLE_KEY, guardToCompares, firstKeyValue, toRequestOp } from '../requests/requests.ts'
+import type { Stage } from '../link/error-kinds.ts'
+import { type TransientRetryOptions, hasCode, retryTransient } from '../link/retry.ts'
+import { isEndless, onAbort, withCombinedSignal } from '../link/signals.ts'
+import { ClientWatch } from './watch.ts'
 
 const { KVService, TxnRequest } = etcdserverpb
 const TTL_S = 10

@@ -5,16 +5,16 @@
 //
 // The next campaign begins only when the work has ended, so one call never runs its work twice at once.
 
-import { errorText, untilAborted } from '../../base/index.js'
-import { type EtcdClient, EtcdError, type LeadOptions, type Leadership } from '../api.js'
-import type { Channel } from '../channel/channel.js'
-import { causeOf } from '../link/causes.js'
-import { type Stage, campaignPasses, isTransient, kindOf, passes } from '../link/error-kinds.js'
-import { backOff, etcdErrorMessage } from '../link/retry.js'
-import { onAbort, withCombinedSignal } from '../link/signals.js'
-import { queueName } from '../requests/arguments.js'
-import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.js'
-import { type Campaign, NOT_LEADER, campaign } from './contender.js'
+import { errorText, untilAborted } from '../../base/index.ts'
+import { type EtcdClient, EtcdError, type LeadOptions, type Leadership } from '../api.ts'
+import type { Channel } from '../channel/channel.ts'
+import { causeOf } from '../link/causes.ts'
+import { type Stage, campaignPasses, isTransient, kindOf, passes } from '../link/error-kinds.ts'
+import { backOff, etcdErrorMessage } from '../link/retry.ts'
+import { onAbort, withCombinedSignal } from '../link/signals.ts'
+import { queueName } from '../requests/arguments.ts'
+import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.ts'
+import { type Campaign, NOT_LEADER, campaign } from './contender.ts'
 
 /**
  * Time that a closing client waits for the work of `lead` to end. Docker kills a container 10 s after its stop signal.

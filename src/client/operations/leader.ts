@@ -1,16 +1,16 @@
 // Reads and observes the head of a queue (`contender.ts`): the holder of a lock, or the leader of an election.
 
-import { type CallOptions, EtcdError, type KeyValue } from '../api.js'
-import { queueName } from '../requests/arguments.js'
-import { singleKeyRange, prefixToKeyRange, withToJson } from '../requests/data.js'
-import { type HistoryPosition, historyPositionOf } from '../requests/history.js'
-import type { Channel } from '../channel/channel.js'
-import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.js'
-import { firstKeyValue, readRange } from '../requests/requests.js'
-import { refusalReporter } from '../channel/reports.js'
-import { type Stage, isHistoryLost } from '../link/error-kinds.js'
-import { retryTransient } from '../link/retry.js'
-import { ClientWatch } from './watch.js'
+import { type CallOptions, EtcdError, type KeyValue } from '../api.ts'
+import { queueName } from '../requests/arguments.ts'
+import { singleKeyRange, prefixToKeyRange, withToJson } from '../requests/data.ts'
+import { type HistoryPosition, historyPositionOf } from '../requests/history.ts'
+import type { Channel } from '../channel/channel.ts'
+import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.ts'
+import { firstKeyValue, readRange } from '../requests/requests.ts'
+import { refusalReporter } from '../channel/reports.ts'
+import { type Stage, isHistoryLost } from '../link/error-kinds.ts'
+import { retryTransient } from '../link/retry.ts'
+import { ClientWatch } from './watch.ts'
 
 /**
  * Rejects a key without a lease in a lock's queue: it is no contender's, and would block the queue forever.

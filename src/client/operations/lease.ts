@@ -4,9 +4,9 @@
 // A lease with a margin counts as lost that much earlier, and is renewed that much earlier too. So it outlasts the same
 // outages: two thirds of its TTL.
 
-import { type LeaseId, untilAborted } from '../../base/index.js'
-import type { Timer } from '../../env/index.js'
-import { etcdserverpb } from '../../proto/index.js'
+import { type LeaseId, untilAborted } from '../../base/index.ts'
+import type { Timer } from '../../env/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
 import {
   type CallOptions,
   EtcdError,
@@ -14,14 +14,14 @@ import {
   type LeaseOptions,
   type LeaseStatus,
   type LeaseStatusOptions,
-} from '../api.js'
-import { textOrBytes, withToJson } from '../requests/data.js'
-import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.js'
-import type { Channel } from '../channel/channel.js'
-import type { RenewalResult } from '../channel/renewals.js'
-import { withCause } from '../link/causes.js'
-import { hasCode } from '../link/retry.js'
-import { onAbort } from '../link/signals.js'
+} from '../api.ts'
+import { textOrBytes, withToJson } from '../requests/data.ts'
+import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.ts'
+import type { Channel } from '../channel/channel.ts'
+import type { RenewalResult } from '../channel/renewals.ts'
+import { withCause } from '../link/causes.ts'
+import { hasCode } from '../link/retry.ts'
+import { onAbort } from '../link/signals.ts'
 
 const RETRY_MS = 500
 const NOT_FOUND = 'etcdserver: requested lease not found'

@@ -3,7 +3,7 @@
 // changes.
 
 import { isUtf8 } from 'node:buffer'
-import { TextMap, errorText } from '../../base/index.js'
+import { TextMap, errorText } from '../../base/index.ts'
 import {
   type CallOptions,
   type Data,
@@ -12,17 +12,17 @@ import {
   type KeyValue,
   type LiveMap,
   type WatchEvent,
-} from '../api.js'
-import { type KeyRange, keyAfter, prefixToKeyRange, utf8Text, withToJson } from '../requests/data.js'
-import { type HistoryPosition, checkNotRestored, historyPositionOf } from '../requests/history.js'
-import type { Channel } from '../channel/channel.js'
-import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.js'
-import { keyValuesIn, readRange } from '../requests/requests.js'
-import { refusalReporter } from '../channel/reports.js'
-import { isHistoryLost } from '../link/error-kinds.js'
-import { backOff, retryTransient } from '../link/retry.js'
-import { onAbort } from '../link/signals.js'
-import { ClientWatch } from './watch.js'
+} from '../api.ts'
+import { type KeyRange, keyAfter, prefixToKeyRange, utf8Text, withToJson } from '../requests/data.ts'
+import { type HistoryPosition, checkNotRestored, historyPositionOf } from '../requests/history.ts'
+import type { Channel } from '../channel/channel.ts'
+import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.ts'
+import { keyValuesIn, readRange } from '../requests/requests.ts'
+import { refusalReporter } from '../channel/reports.ts'
+import { isHistoryLost } from '../link/error-kinds.ts'
+import { backOff, retryTransient } from '../link/retry.ts'
+import { onAbort } from '../link/signals.ts'
+import { ClientWatch } from './watch.ts'
 
 const PAGE_SIZE = 1000
 const ESCAPED_BYTE = 0xdc00

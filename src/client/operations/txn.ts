@@ -1,12 +1,12 @@
 // Builder for transactions. `await` also calls `then`, with functions in place of operations; that sends the
 // transaction.
 
-import { etcdserverpb } from '../../proto/index.js'
-import type { CallOptions, Guard, Operation, Txn, TxnParts, TxnResult } from '../api.js'
-import type { Channel } from '../channel/channel.js'
-import { describe } from '../requests/arguments.js'
-import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.js'
-import { guardToCompares, toRequestOp, txnOperationResult, revisionOf } from '../requests/requests.js'
+import { etcdserverpb } from '../../proto/index.ts'
+import type { CallOptions, Guard, Operation, Txn, TxnParts, TxnResult } from '../api.ts'
+import type { Channel } from '../channel/channel.ts'
+import { describe } from '../requests/arguments.ts'
+import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.ts'
+import { guardToCompares, toRequestOp, txnOperationResult, revisionOf } from '../requests/requests.ts'
 
 type Result = TxnResult<readonly Operation[], readonly Operation[]>
 type OnFulfilled = (result: Result) => unknown

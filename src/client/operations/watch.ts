@@ -9,27 +9,27 @@
 // revision could fail after a compaction. So a temporary watcher, the *scout*, starts at the present on the new stream,
 // and the watch stays on the shared one until both have delivered the same event.
 
-import { Code } from '../../env/index.js'
-import { etcdserverpb, mvccpb } from '../../proto/index.js'
-import { type ErrorCode, EtcdError, type Watch, type WatchEvent, type WatchOptions } from '../api.js'
-import { type KeyRange, keyValueOf, utf8Text, withToJson } from '../requests/data.js'
+import { Code } from '../../env/index.ts'
+import { etcdserverpb, mvccpb } from '../../proto/index.ts'
+import { type ErrorCode, EtcdError, type Watch, type WatchEvent, type WatchOptions } from '../api.ts'
+import { type KeyRange, keyValueOf, utf8Text, withToJson } from '../requests/data.ts'
 import {
   NO_HISTORY_POSITION,
   type HistoryPosition,
   checkSameCluster,
   checkNotRestored,
   historyPositionOf,
-} from '../requests/history.js'
-import { etcdErrorFromCode } from '../link/link.js'
-import type { Channel } from '../channel/channel.js'
-import { addRangePrefix, stripKeyPrefix } from '../channel/namespace.js'
-import { describe } from '../requests/arguments.js'
-import { readRange } from '../requests/requests.js'
-import { type Stage, passes } from '../link/error-kinds.js'
-import { backOff } from '../link/retry.js'
-import { refusalReporter } from '../channel/reports.js'
-import { onAbort } from '../link/signals.js'
-import type { WatchSession, Watcher } from '../channel/watch-session.js'
+} from '../requests/history.ts'
+import { etcdErrorFromCode } from '../link/link.ts'
+import type { Channel } from '../channel/channel.ts'
+import { addRangePrefix, stripKeyPrefix } from '../channel/namespace.ts'
+import { describe } from '../requests/arguments.ts'
+import { readRange } from '../requests/requests.ts'
+import { type Stage, passes } from '../link/error-kinds.ts'
+import { backOff } from '../link/retry.ts'
+import { refusalReporter } from '../channel/reports.ts'
+import { onAbort } from '../link/signals.ts'
+import type { WatchSession, Watcher } from '../channel/watch-session.ts'
 
 /**
  * Bytes of unread events above which a watch pauses its dedicated stream, or leaves the shared one. It also leaves the

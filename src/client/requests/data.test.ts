@@ -1,6 +1,6 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { bytesOf, toKeyRange, utf8Text } from './data.js'
+import { seededRandom } from '#support/base.ts'
+import { bytesOf, toKeyRange, utf8Text } from './data.ts'
 
 t.test('a prefix covers exactly the keys that start with it', async (t) => {
   const { below } = seededRandom()

@@ -1,9 +1,9 @@
 // Converts between the client's types and those of etcd.
 
 import { isUtf8 } from 'node:buffer'
-import { EMPTY_BYTES, type LeaseId, bufferOf, prefixEndBytes } from '../../base/index.js'
-import { mvccpb } from '../../proto/index.js'
-import type { Data, KeyValue, KeyValues, Keys } from '../api.js'
+import { EMPTY_BYTES, type LeaseId, bufferOf, prefixEndBytes } from '../../base/index.ts'
+import { mvccpb } from '../../proto/index.ts'
+import type { Data, KeyValue, KeyValues, Keys } from '../api.ts'
 
 const utf8 = new TextEncoder()
 const ZERO = Uint8Array.of(0)

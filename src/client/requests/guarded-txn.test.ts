@@ -1,8 +1,8 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import type { etcdserverpb } from '../../proto/index.js'
-import { guardedTxn } from './guarded-txn.js'
-import { guardToCompares, toRequestOp } from './requests.js'
+import { seededRandom } from '#support/base.ts'
+import type { etcdserverpb } from '../../proto/index.ts'
+import { guardedTxn } from './guarded-txn.ts'
+import { guardToCompares, toRequestOp } from './requests.ts'
 
 type Txn = etcdserverpb.TxnRequest
 

@@ -7,8 +7,8 @@
 // A nested transaction cannot choose its parent's branch, but it can fail the whole request. So a leaf whose
 // comparisons fail reads a future revision, which the server rejects with OUT_OF_RANGE before it writes anything.
 
-import { etcdserverpb } from '../../proto/index.js'
-import { rangeRequest } from './requests.js'
+import { etcdserverpb } from '../../proto/index.ts'
+import { rangeRequest } from './requests.ts'
 
 type Compare = etcdserverpb.Compare
 type Op = etcdserverpb.RequestOp

@@ -4,10 +4,10 @@
 // A restore shows in another cluster id, or in a revision that goes back. A restored cluster that has the same id and
 // has already passed the reader's revision cannot be told from the old one.
 
-import { hexId } from '../../base/index.js'
-import type { etcdserverpb } from '../../proto/index.js'
-import { EtcdError } from '../api.js'
-import { withCause } from '../link/causes.js'
+import { hexId } from '../../base/index.ts'
+import type { etcdserverpb } from '../../proto/index.ts'
+import { EtcdError } from '../api.ts'
+import { withCause } from '../link/causes.ts'
 
 /** A revision that a cluster is known to have reached. */
 export interface HistoryPosition {

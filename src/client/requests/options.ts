@@ -6,7 +6,7 @@
 // Any other call ignores the options of other calls. But it throws if ignoring an option would change its result, even
 // if the option is misspelled or named as in another library. It ignores any other unknown option, with one warning.
 
-import { nearestName, unknownOption } from '../../base/index.js'
+import { nearestName, unknownOption } from '../../base/index.ts'
 import type {
   CallOptions,
   CloseOptions,
@@ -25,8 +25,8 @@ import type {
   ScanOptions,
   TurnOptions,
   WatchOptions,
-} from '../api.js'
-import { describe, isId } from './arguments.js'
+} from '../api.ts'
+import { describe, isId } from './arguments.ts'
 
 interface ValueKind {
   readonly words: string

@@ -1,7 +1,7 @@
 // Builds requests from the callers' options, and results from the responses. Single calls and transactions share this
 // code.
 
-import { etcdserverpb } from '../../proto/index.js'
+import { etcdserverpb } from '../../proto/index.ts'
 import type {
   Condition,
   Data,
@@ -16,12 +16,12 @@ import type {
   PutOptions,
   PutResult,
   Test,
-} from '../api.js'
-import { EtcdError } from '../api/call-api.js'
-import { withCause } from '../link/causes.js'
-import type { UnaryCalls } from '../link/link.js'
-import { describe } from './arguments.js'
-import { checkCondition, checkCompareOperand, checkGuard, checkOperation } from './options.js'
+} from '../api.ts'
+import { EtcdError } from '../api/call-api.ts'
+import { withCause } from '../link/causes.ts'
+import type { UnaryCalls } from '../link/link.ts'
+import { describe } from './arguments.ts'
+import { checkCondition, checkCompareOperand, checkGuard, checkOperation } from './options.ts'
 import {
   type KeyRange,
   bytesOf,
@@ -31,7 +31,7 @@ import {
   singleKeyRange,
   prefixToKeyRange,
   toKeyRange,
-} from './data.js'
+} from './data.ts'
 
 const { CompareResult, CompareTarget, KVService, SortOrder, SortTarget } = etcdserverpb
 

@@ -1,8 +1,8 @@
 // Active alarms: a small replicated set of (member, type), kept in the `alarm` bucket.
 
-import { EMPTY_BYTES, type MemberId } from '../../base/index.js'
-import type { RowSink } from '../../env/index.js'
-import { etcdserverpb } from '../../proto/index.js'
+import { EMPTY_BYTES, type MemberId } from '../../base/index.ts'
+import type { RowSink } from '../../env/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
 
 const { AlarmMember, AlarmMemberCodec, AlarmType } = etcdserverpb
 

@@ -1,9 +1,9 @@
 // Stores the applied index and term in the backend, in the same batch as the changes that they cover, and reads them
 // back.
 
-import { type Index, NO_INDEX, type Term } from '../../base/index.js'
-import type { BackendRow, RowSink } from '../../env/index.js'
-import type { Store } from '../mvcc/index.js'
+import { type Index, NO_INDEX, type Term } from '../../base/index.ts'
+import type { BackendRow, RowSink } from '../../env/index.ts'
+import type { Store } from '../mvcc/index.ts'
 
 /** Position up to which entries are applied. Written to the backend in the same batch as their effects. */
 export interface AppliedPoint {

@@ -1,9 +1,9 @@
 // Compares log lines with those of etcd 3.7.1 for the same requests.
 import t from 'tap'
-import { silentLogger } from '../../env/index.js'
-import { MemoryBackend } from '#support/core/mvcc.js'
-import { quickClock } from '#support/env.js'
-import { TestMachine, account } from '#support/core/apply.js'
+import { silentLogger } from '../../env/index.ts'
+import { MemoryBackend } from '#support/core/mvcc.ts'
+import { quickClock } from '#support/env.ts'
+import { TestMachine, account } from '#support/core/apply.ts'
 
 t.test('logs changes of users and roles like etcd', async (t) => {
   const lines: string[] = []

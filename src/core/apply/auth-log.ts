@@ -1,9 +1,9 @@
 // Logs changes of users and roles with etcd's messages and fields, which audits search for.
 
-import { type AuthStore, ROOT } from '../auth/index.js'
-import type { Logger } from '../../env/index.js'
-import { authpb, errors, type etcdserverpb } from '../../proto/index.js'
-import type { ApplyOutcome } from './outcome.js'
+import { type AuthStore, ROOT } from '../auth/index.ts'
+import type { Logger } from '../../env/index.ts'
+import { authpb, errors, type etcdserverpb } from '../../proto/index.ts'
+import type { ApplyOutcome } from './outcome.ts'
 
 /**
  * Runs `apply` for `request` and logs the resulting changes. Reads are not logged. A refused request is logged only if

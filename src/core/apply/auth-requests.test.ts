@@ -1,10 +1,10 @@
 // Users, roles and permissions through the log: errors in etcd's order, revisions, rows.
 import t from 'tap'
-import { MemoryBackend } from '#support/core/mvcc.js'
-import { quickClock } from '#support/env.js'
-import { authpb, errors, etcdserverpb, decodeLosslessText } from '../../proto/index.js'
-import type { ApplyOutcome } from './outcome.js'
-import { TestMachine, account, dump, make, request } from '#support/core/apply.js'
+import { MemoryBackend } from '#support/core/mvcc.ts'
+import { quickClock } from '#support/env.ts'
+import { authpb, errors, etcdserverpb, decodeLosslessText } from '../../proto/index.ts'
+import type { ApplyOutcome } from './outcome.ts'
+import { TestMachine, account, dump, make, request } from '#support/core/apply.ts'
 
 const open = (backend = new MemoryBackend()): Promise<TestMachine> => TestMachine.open(backend, quickClock())
 

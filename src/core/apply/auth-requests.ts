@@ -18,13 +18,13 @@ import {
   noTokens,
   revokePermission,
   revokeRole,
-} from '../auth/index.js'
-import { EMPTY_BYTES, type Index } from '../../base/index.js'
-import type { Logger, Status } from '../../env/index.js'
-import { authpb, errors, etcdserverpb } from '../../proto/index.js'
-import { applyAndLogAuthChange } from './auth-log.js'
-import { type ApplyOutcome, type AppliedResponse, refusedOutcome, successOutcome } from './outcome.js'
-import { headerAt } from './txn.js'
+} from '../auth/index.ts'
+import { EMPTY_BYTES, type Index } from '../../base/index.ts'
+import type { Logger, Status } from '../../env/index.ts'
+import { authpb, errors, etcdserverpb } from '../../proto/index.ts'
+import { applyAndLogAuthChange } from './auth-log.ts'
+import { type ApplyOutcome, type AppliedResponse, refusedOutcome, successOutcome } from './outcome.ts'
+import { headerAt } from './txn.ts'
 
 /** Is told of logins and of changed users, to create and invalidate tokens. It never changes replicated state. */
 export type TokenListener = Pick<AuthTokenProvider, 'assign' | 'applied' | 'forgetUser' | 'forgetAll'>

@@ -1,10 +1,10 @@
 // Compares in transactions, case by case (etcd's server/etcdserver/txn/txn.go, `applyCompare`).
 import t from 'tap'
-import { MemoryBackend } from '#support/core/mvcc.js'
-import { quickClock } from '#support/env.js'
-import { etcdserverpb } from '../../proto/index.js'
-import { type CompareFields, TestMachine, op, plain, request } from '#support/core/apply.js'
-import { matches } from '#support/match.js'
+import { MemoryBackend } from '#support/core/mvcc.ts'
+import { quickClock } from '#support/env.ts'
+import { etcdserverpb } from '../../proto/index.ts'
+import { type CompareFields, TestMachine, op, plain, request } from '#support/core/apply.ts'
+import { matches } from '#support/match.ts'
 
 const { CompareResult: Result, CompareTarget: Target } = etcdserverpb
 const { EQUAL, GREATER, LESS, NOT_EQUAL } = Result

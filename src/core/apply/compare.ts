@@ -1,9 +1,9 @@
 // Evaluates the compares of a transaction. All of them, nested ones included, use the state before the transaction.
 
-import { EMPTY_BYTES, NO_LEASE, compareBytes, keyOf } from '../../base/index.js'
-import { type KeyState, type RevisionView, type Steps, nextKey } from '../mvcc/index.js'
-import { etcdserverpb, leaseOf, valueOf } from '../../proto/index.js'
-import { requestRange } from './read-view.js'
+import { EMPTY_BYTES, NO_LEASE, compareBytes, keyOf } from '../../base/index.ts'
+import { type KeyState, type RevisionView, type Steps, nextKey } from '../mvcc/index.ts'
+import { etcdserverpb, leaseOf, valueOf } from '../../proto/index.ts'
+import { requestRange } from './read-view.ts'
 
 const { CompareResult: Result, CompareTarget: Target } = etcdserverpb
 

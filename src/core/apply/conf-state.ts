@@ -1,7 +1,7 @@
 // Derives the configuration for consensus from the membership.
 
-import type { LogConfState } from '../../env/index.js'
-import type { Membership } from './membership.js'
+import type { LogConfState } from '../../env/index.ts'
+import type { Membership } from './membership.ts'
 
 /** etcd never uses joint configurations, so the membership is the whole configuration. */
 export function confStateOf(membership: Pick<Membership, 'members'>): LogConfState {

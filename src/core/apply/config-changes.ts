@@ -1,10 +1,10 @@
 // Accepts or rejects committed configuration changes. The decision depends only on the membership at that position of
 // the log, so every member decides alike.
 
-import { type MemberId, hexId } from '../../base/index.js'
-import type { Logger, Status } from '../../env/index.js'
-import { type MemberRecord, decodeMemberJson, raftpb } from '../../proto/index.js'
-import type { Membership } from './membership.js'
+import { type MemberId, hexId } from '../../base/index.ts'
+import type { Logger, Status } from '../../env/index.ts'
+import { type MemberRecord, decodeMemberJson, raftpb } from '../../proto/index.ts'
+import type { Membership } from './membership.ts'
 
 export type ConfigDecision =
   | { readonly kind: 'accepted'; readonly member: MemberId }

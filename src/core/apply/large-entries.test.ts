@@ -1,9 +1,9 @@
 import t from 'tap'
-import { isKeyCheckPending } from '../auth/index.js'
-import { quickClock } from '#support/env.js'
-import { MemoryBackend } from '#support/core/mvcc.js'
-import { authpb, errors, etcdserverpb } from '../../proto/index.js'
-import { TestMachine, account, entry, make, op, request } from '#support/core/apply.js'
+import { isKeyCheckPending } from '../auth/index.ts'
+import { quickClock } from '#support/env.ts'
+import { MemoryBackend } from '#support/core/mvcc.ts'
+import { authpb, errors, etcdserverpb } from '../../proto/index.ts'
+import { TestMachine, account, entry, make, op, request } from '#support/core/apply.ts'
 
 const ALL = { key: 'k/', rangeEnd: 'k0' }
 

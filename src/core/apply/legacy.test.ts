@@ -1,12 +1,12 @@
 // Logs of etcd 3.4 and 3.5, which contain v2 requests beside v3 ones (etcd 3.5's server/etcdserver/apply_v2.go).
 import t from 'tap'
-import type { MemberId } from '../../base/index.js'
-import { seededRandom } from '#support/base.js'
-import { MemoryBackend } from '#support/core/mvcc.js'
-import { quickClock } from '#support/env.js'
-import { decodeLosslessText, encodeMemberJson, etcdserverpb, raftpb } from '../../proto/index.js'
-import { TestMachine, request } from '#support/core/apply.js'
-import { matches } from '#support/match.js'
+import type { MemberId } from '../../base/index.ts'
+import { seededRandom } from '#support/base.ts'
+import { MemoryBackend } from '#support/core/mvcc.ts'
+import { quickClock } from '#support/env.ts'
+import { decodeLosslessText, encodeMemberJson, etcdserverpb, raftpb } from '../../proto/index.ts'
+import { TestMachine, request } from '#support/core/apply.ts'
+import { matches } from '#support/match.ts'
 
 const ID = 0x00ab_cdef_0123_4567n as MemberId
 

@@ -1,9 +1,9 @@
 // Applies the v2 requests in logs written by etcd 3.4 and 3.5, which set member attributes and the cluster version that
 // way (etcd 3.5's server/etcdserver/apply_v2.go). Other v2 requests are ignored: v2 data is no part of the v3 state.
 
-import { memberId } from '../../base/index.js'
-import { etcdserverpb } from '../../proto/index.js'
-import type { Membership } from './membership.js'
+import { memberId } from '../../base/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
+import type { Membership } from './membership.ts'
 
 const ATTRIBUTES = /^\/0\/members\/([0-9a-f]{1,16})\/attributes$/i
 const CLUSTER_VERSION = '/0/version'

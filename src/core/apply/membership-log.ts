@@ -1,10 +1,10 @@
 // Brings a membership up to date from log entries, without applying anything else in them.
 
-import type { LogEntry, Logger } from '../../env/index.js'
-import { decodeLogEntryRequest, type etcdserverpb, isLegacyRequest, raftpb } from '../../proto/index.js'
-import { decideConfigChange } from './config-changes.js'
-import { applyLegacyRequest } from './legacy.js'
-import type { Membership } from './membership.js'
+import type { LogEntry, Logger } from '../../env/index.ts'
+import { decodeLogEntryRequest, type etcdserverpb, isLegacyRequest, raftpb } from '../../proto/index.ts'
+import { decideConfigChange } from './config-changes.ts'
+import { applyLegacyRequest } from './legacy.ts'
+import type { Membership } from './membership.ts'
 
 /** Applies the parts of `entries` that concern members or the cluster version. */
 export function replayMembership(membership: Membership, entries: readonly LogEntry[], logger: Logger): void {

@@ -1,10 +1,10 @@
 // Checks of configuration changes (etcd's server/etcdserver/api/membership/cluster.go, `ValidateConfigurationChange`).
 import t from 'tap'
-import type { MemberId } from '../../base/index.js'
-import { MemoryBackend } from '#support/core/mvcc.js'
-import { quickClock } from '#support/env.js'
-import { type MemberRecord, encodeMemberJson, errors, etcdserverpb, membershippb, raftpb } from '../../proto/index.js'
-import { TestMachine, dump } from '#support/core/apply.js'
+import type { MemberId } from '../../base/index.ts'
+import { MemoryBackend } from '#support/core/mvcc.ts'
+import { quickClock } from '#support/env.ts'
+import { type MemberRecord, encodeMemberJson, errors, etcdserverpb, membershippb, raftpb } from '../../proto/index.ts'
+import { TestMachine, dump } from '#support/core/apply.ts'
 
 const { ConfChangeAddNode, ConfChangeAddLearnerNode, ConfChangeRemoveNode, ConfChangeUpdateNode } =
   raftpb.ConfChangeType

@@ -1,8 +1,8 @@
 // The members of the cluster as of the applied log. Every rule here depends only on replicated state, so that each
 // member accepts and refuses the same changes (etcd's server/etcdserver/api/membership/cluster.go).
 
-import { type MemberId, hexId, parseVersion } from '../../base/index.js'
-import type { RowSink, Status } from '../../env/index.js'
+import { type MemberId, hexId, parseVersion } from '../../base/index.ts'
+import type { RowSink, Status } from '../../env/index.ts'
 import {
   type MemberRecord,
   decodeDowngradeJson,
@@ -11,7 +11,7 @@ import {
   encodeMemberJson,
   errors,
   memberKeyBytes,
-} from '../../proto/index.js'
+} from '../../proto/index.ts'
 
 const REMOVED = Buffer.from('removed')
 const CLUSTER_VERSION = Buffer.from('clusterVersion')

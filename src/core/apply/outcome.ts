@@ -1,7 +1,7 @@
-import type { TokenGrant } from '../auth/index.js'
-import type { Status } from '../../env/index.js'
-import type { RangeQuery } from '../mvcc/index.js'
-import type { etcdserverpb } from '../../proto/index.js'
+import type { TokenGrant } from '../auth/index.ts'
+import type { Status } from '../../env/index.ts'
+import type { RangeQuery } from '../mvcc/index.ts'
+import type { etcdserverpb } from '../../proto/index.ts'
 
 /** The response to an applied request. Applying sets the header's revision; the gRPC service fills in the rest. */
 export interface AppliedResponse {

@@ -1,17 +1,17 @@
 // Compares permission checks with a slow model, over random users, roles, permissions and requests. No request may read
 // or write a key to which its caller has no right.
 //
-//   CASES=200000 SEED=7 node dist/core/apply/permissions-property.test.js
+//   CASES=200000 SEED=7 node src/core/apply/permissions-property.test.ts
 import t from 'tap'
-import type { LeaseId } from '../../base/index.js'
-import { runSeed, seededRandom } from '#support/base.js'
-import { type Caller, type Random, type Status, UNKNOWN } from '../../env/index.js'
-import { MemoryBackend } from '#support/core/mvcc.js'
-import { quickClock } from '#support/env.js'
-import { errors, etcdserverpb } from '../../proto/index.js'
-import type { ApplyOutcome } from './outcome.js'
-import { RequestGenerator } from '#support/core/apply/generator.js'
-import { TestMachine, account, make, plain, stateOf } from '#support/core/apply.js'
+import type { LeaseId } from '../../base/index.ts'
+import { runSeed, seededRandom } from '#support/base.ts'
+import { type Caller, type Random, type Status, UNKNOWN } from '../../env/index.ts'
+import { MemoryBackend } from '#support/core/mvcc.ts'
+import { quickClock } from '#support/env.ts'
+import { errors, etcdserverpb } from '../../proto/index.ts'
+import type { ApplyOutcome } from './outcome.ts'
+import { RequestGenerator } from '#support/core/apply/generator.ts'
+import { TestMachine, account, make, plain, stateOf } from '#support/core/apply.ts'
 
 const SEED = runSeed()
 const CASES = Number(process.env['CASES'] ?? 6000)

@@ -1,8 +1,8 @@
 // Converts the keys and ranges of requests to spans and queries of the store.
 
-import { type Key, keyOf } from '../../base/index.js'
-import { OPEN_END, RangeQuery, rangeEnd } from '../mvcc/index.js'
-import type { etcdserverpb } from '../../proto/index.js'
+import { type Key, keyOf } from '../../base/index.ts'
+import { OPEN_END, RangeQuery, rangeEnd } from '../mvcc/index.ts'
+import type { etcdserverpb } from '../../proto/index.ts'
 
 /** Keys of a request: one, `[key, end)`, or all from `key` on. */
 export interface RequestRange {

@@ -1,14 +1,14 @@
 // Compares the state machine with a list of all changes over random requests. The same entries must also give the same
 // state wherever commits, crashes and restarts fall between them.
 import t from 'tap'
-import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
-import type { Random } from '../../env/index.js'
-import { MemoryBackend, sweep } from '#support/core/mvcc.js'
-import { quickClock } from '#support/env.js'
-import { etcdserverpb, membershippb } from '../../proto/index.js'
-import { Model } from '#support/core/apply/model.js'
-import { RequestGenerator } from '#support/core/apply/generator.js'
-import { TestMachine, account, dump, entry, plain, stateOf } from '#support/core/apply.js'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.ts'
+import type { Random } from '../../env/index.ts'
+import { MemoryBackend, sweep } from '#support/core/mvcc.ts'
+import { quickClock } from '#support/env.ts'
+import { etcdserverpb, membershippb } from '../../proto/index.ts'
+import { Model } from '#support/core/apply/model.ts'
+import { RequestGenerator } from '#support/core/apply/generator.ts'
+import { TestMachine, account, dump, entry, plain, stateOf } from '#support/core/apply.ts'
 
 const SEEDS = 48
 const STEPS = 120

@@ -1,11 +1,11 @@
 // The whole state machine: alarms, quota, leases, compaction, exactly-once application, and atomic batches for the
 // backend.
 import t from 'tap'
-import type { MemberId } from '../../base/index.js'
-import { MemoryBackend } from '#support/core/mvcc.js'
-import { quickClock } from '#support/env.js'
-import { quotaCostOf, errors, etcdserverpb, membershippb, raftpb } from '../../proto/index.js'
-import { readAppliedPoint } from './applied-point.js'
+import type { MemberId } from '../../base/index.ts'
+import { MemoryBackend } from '#support/core/mvcc.ts'
+import { quickClock } from '#support/env.ts'
+import { quotaCostOf, errors, etcdserverpb, membershippb, raftpb } from '../../proto/index.ts'
+import { readAppliedPoint } from './applied-point.ts'
 import {
   MIN_TTL_SECONDS,
   type MachineOptions,
@@ -17,8 +17,8 @@ import {
   op,
   plain,
   request,
-} from '#support/core/apply.js'
-import { throws } from '#support/match.js'
+} from '#support/core/apply.ts'
+import { throws } from '#support/match.ts'
 
 const { AlarmAction: Action, AlarmType: Type } = etcdserverpb
 const open = (options?: MachineOptions, backend = new MemoryBackend()): Promise<TestMachine> =>

@@ -34,11 +34,11 @@ import {
   Permissions,
   callerOf,
   isKeyCheckPending,
-} from '../auth/index.js'
-import { type Index, type Term, invariant } from '../../base/index.js'
-import type { Logger, Status } from '../../env/index.js'
-import type { Lessor } from '../lease/index.js'
-import { type Steps, type Store, runStepsToEnd } from '../mvcc/index.js'
+} from '../auth/index.ts'
+import { type Index, type Term, invariant } from '../../base/index.ts'
+import type { Logger, Status } from '../../env/index.ts'
+import type { Lessor } from '../lease/index.ts'
+import { type Steps, type Store, runStepsToEnd } from '../mvcc/index.ts'
 import {
   MalformedMessage,
   type RequestKind,
@@ -50,17 +50,17 @@ import {
   raftpb,
   readDeepRequest,
   requestKindOf,
-} from '../../proto/index.js'
-import { AuthRequests, type TokenListener } from './auth-requests.js'
-import type { AlarmSet } from './alarms.js'
-import { type AppliedPoint, CONF_STATE, type RowBuffer } from './applied-point.js'
-import { evaluateCompareSteps } from './compare.js'
-import { type ConfigDecision, decideConfigChange } from './config-changes.js'
-import { applyLegacyRequest } from './legacy.js'
-import type { Membership } from './membership.js'
-import { applyClusterRequest } from './membership-log.js'
-import { type ApplyOutcome, refusedOutcome, successOutcome } from './outcome.js'
-import { TxnExecutor, headerAt, withoutRanges } from './txn.js'
+} from '../../proto/index.ts'
+import { AuthRequests, type TokenListener } from './auth-requests.ts'
+import type { AlarmSet } from './alarms.ts'
+import { type AppliedPoint, CONF_STATE, type RowBuffer } from './applied-point.ts'
+import { evaluateCompareSteps } from './compare.ts'
+import { type ConfigDecision, decideConfigChange } from './config-changes.ts'
+import { applyLegacyRequest } from './legacy.ts'
+import type { Membership } from './membership.ts'
+import { applyClusterRequest } from './membership-log.ts'
+import { type ApplyOutcome, refusedOutcome, successOutcome } from './outcome.ts'
+import { TxnExecutor, headerAt, withoutRanges } from './txn.ts'
 
 export interface StateMachineListener {
   /**

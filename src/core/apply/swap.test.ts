@@ -1,11 +1,11 @@
 // A compare-and-swap is applied without steps. Nothing but the time may tell it from any other transaction.
 import t from 'tap'
-import { seededRandom, seedsToRun } from '#support/base.js'
-import { TestMachine, dump, op, request, stateOf } from '#support/core/apply.js'
-import { MemoryBackend } from '#support/core/mvcc.js'
-import { quickClock } from '#support/env.js'
-import { etcdserverpb } from '../../proto/index.js'
-import { TxnExecutor } from './txn.js'
+import { seededRandom, seedsToRun } from '#support/base.ts'
+import { TestMachine, dump, op, request, stateOf } from '#support/core/apply.ts'
+import { MemoryBackend } from '#support/core/mvcc.ts'
+import { quickClock } from '#support/env.ts'
+import { etcdserverpb } from '../../proto/index.ts'
+import { TxnExecutor } from './txn.ts'
 
 const { AlarmAction, AlarmType } = etcdserverpb
 

@@ -1,10 +1,10 @@
 // Puts, deletes and transactions: order of checks, one revision, responses of each operation, leases of changed keys.
 import t from 'tap'
-import { MemoryBackend } from '#support/core/mvcc.js'
-import { quickClock } from '#support/env.js'
-import { etcdserverpb, errors } from '../../proto/index.js'
-import { TestMachine, op, plain, request } from '#support/core/apply.js'
-import { matches } from '#support/match.js'
+import { MemoryBackend } from '#support/core/mvcc.ts'
+import { quickClock } from '#support/env.ts'
+import { etcdserverpb, errors } from '../../proto/index.ts'
+import { TestMachine, op, plain, request } from '#support/core/apply.ts'
+import { matches } from '#support/match.ts'
 
 const open = (): Promise<TestMachine> => TestMachine.open(new MemoryBackend(), quickClock())
 const lease = (id: bigint) => id as never

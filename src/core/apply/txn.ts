@@ -4,20 +4,20 @@
 // Nothing here reads a range or a previous value for a response. The outcome lists such reads as
 // `DeferredResponseRead`s instead, so that only the member where the client waits has to perform them.
 
-import { type Key, type LeaseId, NO_LEASE, invariant, keyOf } from '../../base/index.js'
-import type { Status } from '../../env/index.js'
-import type { Lessor } from '../lease/index.js'
-import { RangeQuery, type Steps, type Store, type WriteTxn, sortSteps } from '../mvcc/index.js'
-import { errors, etcdserverpb, valueOf } from '../../proto/index.js'
-import { type TxnPath, chooseTxnBranchesSteps, compareHoldsForKey, isIndexOnlyCompare } from './compare.js'
+import { type Key, type LeaseId, NO_LEASE, invariant, keyOf } from '../../base/index.ts'
+import type { Status } from '../../env/index.ts'
+import type { Lessor } from '../lease/index.ts'
+import { RangeQuery, type Steps, type Store, type WriteTxn, sortSteps } from '../mvcc/index.ts'
+import { errors, etcdserverpb, valueOf } from '../../proto/index.ts'
+import { type TxnPath, chooseTxnBranchesSteps, compareHoldsForKey, isIndexOnlyCompare } from './compare.ts'
 import {
   type AppliedResponse,
   type ApplyOutcome,
   type DeferredResponseRead,
   refusedOutcome,
   successOutcome,
-} from './outcome.js'
-import { type RequestRange, requestRangeContains, rangeQuery, requestRange } from './read-view.js'
+} from './outcome.ts'
+import { type RequestRange, requestRangeContains, rangeQuery, requestRange } from './read-view.ts'
 
 const { DeleteRangeResponse, PutResponse, RangeResponse, ResponseHeader, ResponseOp, TxnResponse } = etcdserverpb
 

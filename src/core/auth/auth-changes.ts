@@ -3,12 +3,12 @@
 //
 // Every change raises the auth revision. The exception is enabling authentication, which leaves earlier tokens valid.
 
-import { copyBytes, equalBytes } from '../../base/index.js'
-import type { Status } from '../../env/index.js'
-import { authpb, encodeLosslessText, errors, type etcdserverpb } from '../../proto/index.js'
-import { type AuthStore, ROOT, inByteOrder } from './auth-store.js'
-import { goSorted } from './go-sort.js'
-import { isInverted, toPermissionRange } from './key-ranges.js'
+import { copyBytes, equalBytes } from '../../base/index.ts'
+import type { Status } from '../../env/index.ts'
+import { authpb, encodeLosslessText, errors, type etcdserverpb } from '../../proto/index.ts'
+import { type AuthStore, ROOT, inByteOrder } from './auth-store.ts'
+import { goSorted } from './go-sort.ts'
+import { isInverted, toPermissionRange } from './key-ranges.ts'
 
 /** Reason why a change was refused; undefined on success, also when there was nothing to do. */
 type Refusal = Status | undefined

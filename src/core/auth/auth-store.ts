@@ -1,9 +1,9 @@
 // Users and roles as of the applied log: the content of the buckets `auth`, `authUsers` and `authRoles`, in etcd's
 // format.
 
-import { TextMap, compareBytes, copyBytes, equalBytes } from '../../base/index.js'
-import type { RowSink } from '../../env/index.js'
-import { authpb, encodeLosslessText, decodeLosslessText } from '../../proto/index.js'
+import { TextMap, compareBytes, copyBytes, equalBytes } from '../../base/index.ts'
+import type { RowSink } from '../../env/index.ts'
+import { authpb, encodeLosslessText, decodeLosslessText } from '../../proto/index.ts'
 
 /** The role with all permissions, and the user who must have it while authentication is on. */
 export const ROOT = 'root'

@@ -1,18 +1,18 @@
 // Compares the permissions of users, the order of a role's permissions and the sort behind it with answers of etcd and
 // Go, which testdata/etcd-answers.sh records. Takes others too:
 //
-//   src/core/auth/testdata/etcd-answers.sh 3.7.1 100 > FILE; ANSWERS=FILE node dist/core/auth/etcd-answers.test.js
+//   src/core/auth/testdata/etcd-answers.sh 3.7.1 100 > FILE; ANSWERS=FILE node src/core/auth/etcd-answers.test.ts
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { authpb, etcdserverpb } from '../../proto/index.js'
-import { addRole, addUser, enableAuth, grantPermission, grantRole, revokePermission, revokeRole } from './index.js'
-import { AuthStore } from './auth-store.js'
-import { goSorted } from './go-sort.js'
-import { Permissions } from './permissions.js'
+import { authpb, etcdserverpb } from '../../proto/index.ts'
+import { addRole, addUser, enableAuth, grantPermission, grantRole, revokePermission, revokeRole } from './index.ts'
+import { AuthStore } from './auth-store.ts'
+import { goSorted } from './go-sort.ts'
+import { Permissions } from './permissions.ts'
 
 const linesOf = (file: string): string[] => readFileSync(file, 'utf8').trimEnd().split('\n')
-const recorded = (name: string): string[] => linesOf(join(import.meta.dirname, '../../../src/core/auth/testdata', name))
+const recorded = (name: string): string[] => linesOf(join(import.meta.dirname, 'testdata', name))
 const given = process.env['ANSWERS']
 const lines = given === undefined ? recorded('etcd-answers.txt') : linesOf(given)
 

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { goSorted } from './go-sort.js'
+import { goSorted } from './go-sort.ts'
 
 t.test('orders equal elements like Go when it falls back to heapsort', async (t) => {
   // Every partition of these keys is lopsided (McIlroy, "A Killer Adversary for Quicksort").

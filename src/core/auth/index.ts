@@ -1,6 +1,6 @@
-export * from './auth-changes.js'
-export { AuthStore, FIRST_AUTH_REVISION, ROOT } from './auth-store.js'
-export { singleKeyPermissionRange } from './key-ranges.js'
+export * from './auth-changes.ts'
+export { AuthStore, FIRST_AUTH_REVISION, ROOT } from './auth-store.ts'
+export { singleKeyPermissionRange } from './key-ranges.ts'
 export {
   type Bcrypt,
   BcryptHasher,
@@ -8,6 +8,6 @@ export {
   isEmptyHash,
   isEmptyPassword,
   toEtcdBcryptHash,
-} from './passwords.js'
-export { type KeyCheckResult, Permissions, callerOf, isKeyCheckPending } from './permissions.js'
-export * from './tokens/index.js'
+} from './passwords.ts'
+export { type KeyCheckResult, Permissions, callerOf, isKeyCheckPending } from './permissions.ts'
+export * from './tokens/index.ts'

@@ -1,9 +1,9 @@
 // Compares ranges of keys and their unions with a search over all ranges.
 import t from 'tap'
-import { type Key, bytesOfKey } from '../../base/index.js'
-import { seededRandom } from '#support/base.js'
-import { KeyRangeUnion, isInverted, toPermissionRange } from './key-ranges.js'
-import type { PermissionRange } from './range-tree.js'
+import { type Key, bytesOfKey } from '../../base/index.ts'
+import { seededRandom } from '#support/base.ts'
+import { KeyRangeUnion, isInverted, toPermissionRange } from './key-ranges.ts'
+import type { PermissionRange } from './range-tree.ts'
 
 const range = (key: string, end = ''): PermissionRange =>
   toPermissionRange(bytesOfKey(key as Key), bytesOfKey(end as Key))

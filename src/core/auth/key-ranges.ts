@@ -1,7 +1,7 @@
 // Ranges of keys in requests and permissions, and unions of them.
 
-import { type Key, OPEN_END, keyOf } from '../../base/index.js'
-import { type PermissionRange, RangeTree } from './range-tree.js'
+import { type Key, OPEN_END, keyOf } from '../../base/index.ts'
+import { type PermissionRange, RangeTree } from './range-tree.ts'
 
 /**
  * Converts the key and range end of a request or permission to a half-open range. An empty end means a single key, and

@@ -1,12 +1,12 @@
 import { getEventListeners } from 'node:events'
 import * as bcrypt from '@node-rs/bcrypt'
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { HandClock } from '#support/env.js'
-import { WaitingCallMemory, sleep } from '../../env/index.js'
-import { errors } from '../../proto/index.js'
-import { BcryptHasher } from './passwords.js'
-import { PasswordRefused } from './tokens/api.js'
+import { seededRandom } from '#support/base.ts'
+import { HandClock } from '#support/env.ts'
+import { WaitingCallMemory, sleep } from '../../env/index.ts'
+import { errors } from '../../proto/index.ts'
+import { BcryptHasher } from './passwords.ts'
+import { PasswordRefused } from './tokens/api.ts'
 
 const text = (hash: Uint8Array): string => Buffer.from(hash).toString()
 const refusalOf = (work: Promise<unknown>): Promise<unknown> =>

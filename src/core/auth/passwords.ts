@@ -1,9 +1,9 @@
 // Password hashes (bcrypt) in the format of etcd. A hash takes tens of milliseconds of processor time, so it is
 // computed on other threads: a few at a time, the others wait in a queue, which a caller leaves when it gives up.
 
-import { QueueOrder, WAITING_CALL_BYTES, WaitingCallMemory } from '../../env/index.js'
-import { errors } from '../../proto/index.js'
-import { type PasswordHasher, PasswordRefused } from './tokens/api.js'
+import { QueueOrder, WAITING_CALL_BYTES, WaitingCallMemory } from '../../env/index.ts'
+import { errors } from '../../proto/index.ts'
+import { type PasswordHasher, PasswordRefused } from './tokens/api.ts'
 
 /** bcrypt ignores further bytes. As in etcd, a longer password cannot be set, and a login compares only 72 bytes. */
 export const PASSWORD_BYTES_MAX = 72

@@ -1,8 +1,8 @@
 // Checks whether a caller may make a request. As in etcd, requests in the log are checked when they are applied, so
 // that every member decides alike, and reads after their barrier, in the turn that reads the state.
 
-import type { Caller, Status } from '../../env/index.js'
-import type { Key, LeaseId } from '../../base/index.js'
+import type { Caller, Status } from '../../env/index.ts'
+import type { Key, LeaseId } from '../../base/index.ts'
 import {
   type AccessVisitor,
   type KeyAccess,
@@ -10,11 +10,11 @@ import {
   etcdserverpb,
   authRequirementOf,
   requestKindOf,
-} from '../../proto/index.js'
-import type { AuthStore } from './auth-store.js'
-import { toPermissionRange, singleKeyPermissionRange } from './key-ranges.js'
-import type { PermissionRange } from './range-tree.js'
-import { type PermittedRanges, UserRanges } from './user-ranges.js'
+} from '../../proto/index.ts'
+import type { AuthStore } from './auth-store.ts'
+import { toPermissionRange, singleKeyPermissionRange } from './key-ranges.ts'
+import type { PermissionRange } from './range-tree.ts'
+import { type PermittedRanges, UserRanges } from './user-ranges.ts'
 
 /**
  * The minor version of etcd 3 since which permissions with the same key are ordered by their ends (see `RangeTree`).

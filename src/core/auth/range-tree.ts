@@ -3,7 +3,7 @@
 // permissions. This file therefore builds the same tree: red-black, ordered by key and, since 3.7, by end
 // (server/auth/range_perm_cache.go, pkg/adt/interval_tree.go).
 
-import type { Key } from '../../base/index.js'
+import type { Key } from '../../base/index.ts'
 
 /** The half-open range `[lo, hi)`. If `hi <= lo`, it is called inverted and contains no key. */
 export interface PermissionRange {

@@ -1,11 +1,11 @@
 // Compares the shared ranges of roles with a plain model: etcd's tree, built anew from all permissions of the user.
 import t from 'tap'
-import { forSeeds, seedsToRun } from '#support/base.js'
-import { authpb, messageOf } from '../../proto/index.js'
-import { AuthStore } from './auth-store.js'
-import { KeyRangeUnion, isInverted, toPermissionRange } from './key-ranges.js'
-import { type PermissionRange, RangeTree } from './range-tree.js'
-import { JOINED_RANGES_MAX, UserRanges } from './user-ranges.js'
+import { forSeeds, seedsToRun } from '#support/base.ts'
+import { authpb, messageOf } from '../../proto/index.ts'
+import { AuthStore } from './auth-store.ts'
+import { KeyRangeUnion, isInverted, toPermissionRange } from './key-ranges.ts'
+import { type PermissionRange, RangeTree } from './range-tree.ts'
+import { JOINED_RANGES_MAX, UserRanges } from './user-ranges.ts'
 
 const { READ, WRITE, READWRITE } = authpb.PermissionType
 

@@ -6,11 +6,11 @@
 //
 // Rejected: a union for each user. It takes memory, and after each change time, for users times permissions.
 
-import { TextMap } from '../../base/index.js'
-import { type KeyAccess, authpb } from '../../proto/index.js'
-import type { AuthStore } from './auth-store.js'
-import { KeyRangeUnion, isInverted, singleKeyPermissionRange, toPermissionRange } from './key-ranges.js'
-import type { PermissionRange } from './range-tree.js'
+import { TextMap } from '../../base/index.ts'
+import { type KeyAccess, authpb } from '../../proto/index.ts'
+import type { AuthStore } from './auth-store.ts'
+import { KeyRangeUnion, isInverted, singleKeyPermissionRange, toPermissionRange } from './key-ranges.ts'
+import type { PermissionRange } from './range-tree.ts'
 
 const { READ, WRITE, READWRITE } = authpb.PermissionType
 

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { runSeed, seededRandom } from '#support/base.js'
-import { HeapDeadline, DeadlineHeap } from './deadline-heap.js'
+import { runSeed, seededRandom } from '#support/base.ts'
+import { HeapDeadline, DeadlineHeap } from './deadline-heap.ts'
 
 t.test('returns alarms by time, then by order, after any mix of sets and deletes', async (t) => {
   const seed = runSeed()

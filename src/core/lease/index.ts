@@ -1,2 +1,2 @@
-export * from './lessor.js'
-export * from './outcomes.js'
+export * from './lessor.ts'
+export * from './outcomes.ts'

@@ -1,9 +1,9 @@
 // Rows of the bucket `lease`: key = lease id, 8 bytes, i64 big-endian; value = leasepb.Lease, whose remaining TTL is 0
 // unless a checkpoint set it.
 
-import { type LeaseId, leaseId, NO_LEASE } from '../../base/index.js'
-import type { RowSink } from '../../env/index.js'
-import { leasepb, MalformedMessage } from '../../proto/index.js'
+import { type LeaseId, leaseId, NO_LEASE } from '../../base/index.ts'
+import type { RowSink } from '../../env/index.ts'
+import { leasepb, MalformedMessage } from '../../proto/index.ts'
 
 const KEY_BYTES = 8
 

@@ -1,11 +1,11 @@
 // Compares the lessor with a model without heaps or indexes, over random grants, renewals, revocations, moved keys,
 // checkpoints, leadership changes and restarts.
 import t from 'tap'
-import { type Key, type LeaseId, leaseId, NO_LEASE } from '../../base/index.js'
-import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
-import { noMetrics, type Random } from '../../env/index.js'
-import { Lessor } from './lessor.js'
-import { MemoryRows, resultOf, revoke } from '#support/core/lease.js'
+import { type Key, type LeaseId, leaseId, NO_LEASE } from '../../base/index.ts'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.ts'
+import { noMetrics, type Random } from '../../env/index.ts'
+import { Lessor } from './lessor.ts'
+import { MemoryRows, resultOf, revoke } from '#support/core/lease.ts'
 
 const SEEDS = 160
 const STEPS = 300

@@ -1,12 +1,12 @@
 // The rules of leases, one by one. Tests set the time themselves.
 import t from 'tap'
-import { type Key, type LeaseId, leaseId } from '../../base/index.js'
-import { noMetrics } from '../../env/index.js'
-import { EXPIRED_PER_SCAN, Lessor, type LessorOptions, MAX_TTL_SECONDS } from './lessor.js'
-import { leaseRowKey } from './lease-row.js'
-import { SPREAD_PER_SECOND } from './spread.js'
-import { countedMetrics, MemoryRows, resultOf, revoke } from '#support/core/lease.js'
-import { throws } from '#support/match.js'
+import { type Key, type LeaseId, leaseId } from '../../base/index.ts'
+import { noMetrics } from '../../env/index.ts'
+import { EXPIRED_PER_SCAN, Lessor, type LessorOptions, MAX_TTL_SECONDS } from './lessor.ts'
+import { leaseRowKey } from './lease-row.ts'
+import { SPREAD_PER_SECOND } from './spread.ts'
+import { countedMetrics, MemoryRows, resultOf, revoke } from '#support/core/lease.ts'
+import { throws } from '#support/match.ts'
 
 const id = (value: bigint | number): LeaseId => leaseId(BigInt(value))
 const key = (text: string): Key => text as Key

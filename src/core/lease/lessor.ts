@@ -13,9 +13,9 @@
 //
 // Invariant: the expiry heap holds exactly the leases with a deadline (lessor-property.test.ts).
 
-import { type Key, type LeaseId, NO_LEASE, TextMap, invariant } from '../../base/index.js'
-import { type Counter, exponentialBuckets, type Histogram, type Metrics, type RowSink } from '../../env/index.js'
-import { HeapDeadline, DeadlineHeap } from './deadline-heap.js'
+import { type Key, type LeaseId, NO_LEASE, TextMap, invariant } from '../../base/index.ts'
+import { type Counter, exponentialBuckets, type Histogram, type Metrics, type RowSink } from '../../env/index.ts'
+import { HeapDeadline, DeadlineHeap } from './deadline-heap.ts'
 import type {
   GrantOutcome,
   LeaseCheckpoint,
@@ -23,10 +23,10 @@ import type {
   RevocationWaitResult,
   RevocationListener,
   TimeToLiveOutcome,
-} from './outcomes.js'
-import { deleteLeaseRow, putLeaseRow, readLeaseRow } from './lease-row.js'
-import { MapKeyCopier } from './map-key-copier.js'
-import { SPREAD_MIN_LEASES, deadlineSpreader } from './spread.js'
+} from './outcomes.ts'
+import { deleteLeaseRow, putLeaseRow, readLeaseRow } from './lease-row.ts'
+import { MapKeyCopier } from './map-key-copier.ts'
+import { SPREAD_MIN_LEASES, deadlineSpreader } from './spread.ts'
 
 /** Longest TTL that a client may request, in seconds. */
 export const MAX_TTL_SECONDS = 9_000_000_000

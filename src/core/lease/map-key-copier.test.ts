@@ -1,6 +1,6 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { MapKeyCopier } from './map-key-copier.js'
+import { seededRandom } from '#support/base.ts'
+import { MapKeyCopier } from './map-key-copier.ts'
 
 t.test('a copy has the keys of its first step, whatever changes between its steps', async (t) => {
   const random = seededRandom()

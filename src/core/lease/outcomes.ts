@@ -1,6 +1,6 @@
 // Outcomes of the lessor's operations.
 
-import type { LeaseId } from '../../base/index.js'
+import type { LeaseId } from '../../base/index.ts'
 
 export type GrantOutcome =
   | { readonly kind: 'ok'; readonly ttlSeconds: number }

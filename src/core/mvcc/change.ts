@@ -1,5 +1,5 @@
-import type { Key, LeaseId } from '../../base/index.js'
-import { encodeKeyValue, putKeyValue } from '../../proto/index.js'
+import type { Key, LeaseId } from '../../base/index.ts'
+import { encodeKeyValue, putKeyValue } from '../../proto/index.ts'
 
 /** One change of one key, in the form that watches receive. Frozen. */
 export class StoredChange {

@@ -1,16 +1,16 @@
 // Reads changes in revision order, and their previous values, for watchers and the audit log. Never waits for the disk.
 
-import { copyBytes, EMPTY_BYTES } from '../../base/index.js'
-import type { TaskQueue } from '../../env/index.js'
-import { encodeDeletion, KeyValueView } from '../../proto/index.js'
-import { StoredChange } from './change.js'
-import type { Chunk } from './log/chunk-directory.js'
-import { CHUNK_BYTES, type ChunkView } from './log/chunk.js'
-import type { KeyIndex } from './keys/key-index.js'
-import { KeyState } from './keys/key-record.js'
-import type { RevisionLog } from './log/revision-log.js'
-import { awaitSteps, type Steps } from './slices.js'
-import type { ChangedKey, HistoryReader, KeyFilter } from './watch/index.js'
+import { copyBytes, EMPTY_BYTES } from '../../base/index.ts'
+import type { TaskQueue } from '../../env/index.ts'
+import { encodeDeletion, KeyValueView } from '../../proto/index.ts'
+import { StoredChange } from './change.ts'
+import type { Chunk } from './log/chunk-directory.ts'
+import { CHUNK_BYTES, type ChunkView } from './log/chunk.ts'
+import type { KeyIndex } from './keys/key-index.ts'
+import { KeyState } from './keys/key-record.ts'
+import type { RevisionLog } from './log/revision-log.ts'
+import { awaitSteps, type Steps } from './slices.ts'
+import type { ChangedKey, HistoryReader, KeyFilter } from './watch/index.ts'
 
 /** Size of changes at which a slice ends, and of the rows that are fetched together. */
 const SLICE_BYTES = 768 * 1024

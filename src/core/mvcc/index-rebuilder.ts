@@ -1,18 +1,18 @@
 // Rebuilds the index from the hints of the bucket `key`: of an existing store, or of a new one while its rows arrive.
 
-import { type Key, type LeaseId, NO_LEASE, TextMap } from '../../base/index.js'
-import type { Backend, BackendSlice, Logger } from '../../env/index.js'
-import { leaseBytesOf } from '../../proto/index.js'
-import { CHUNK_ENTRY_BYTES, DEAD_ROW_KEY_BYTES } from './log/chunk.js'
-import { CorruptStore } from './corrupt-store.js'
-import { FIRST_KEY, KeyIndex, OPEN_END } from './keys/key-index.js'
-import { KeyRecord } from './keys/key-record.js'
-import { sortKeySteps } from './keys/key-sort.js'
-import { type ChunkHint, hintOf, HintReader, hintsOf } from './log/hint.js'
-import { compareRevisions, REVISION_KEY_BYTES, TOMBSTONE_KEY_BYTES } from './revision-key.js'
-import { RevisionLog } from './log/revision-log.js'
-import type { RowMemory } from './log/row-memory.js'
-import type { Steps } from './slices.js'
+import { type Key, type LeaseId, NO_LEASE, TextMap } from '../../base/index.ts'
+import type { Backend, BackendSlice, Logger } from '../../env/index.ts'
+import { leaseBytesOf } from '../../proto/index.ts'
+import { CHUNK_ENTRY_BYTES, DEAD_ROW_KEY_BYTES } from './log/chunk.ts'
+import { CorruptStore } from './corrupt-store.ts'
+import { FIRST_KEY, KeyIndex, OPEN_END } from './keys/key-index.ts'
+import { KeyRecord } from './keys/key-record.ts'
+import { sortKeySteps } from './keys/key-sort.ts'
+import { type ChunkHint, hintOf, HintReader, hintsOf } from './log/hint.ts'
+import { compareRevisions, REVISION_KEY_BYTES, TOMBSTONE_KEY_BYTES } from './revision-key.ts'
+import { RevisionLog } from './log/revision-log.ts'
+import type { RowMemory } from './log/row-memory.ts'
+import type { Steps } from './slices.ts'
 
 const STEP = 1024
 

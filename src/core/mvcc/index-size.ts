@@ -4,10 +4,10 @@
 // The estimate counts what is in use. A page goes back to the system when it is empty; later keys reuse the gaps of the
 // others. A deletion does not raise the estimate: each live key is charged for the chunks of its tombstone.
 
-import { SURVIVOR_COUNT_BYTES } from './compaction/survivor-counts.js'
-import { CHUNK_BYTES } from './log/chunk.js'
-import type { KeyIndex } from './keys/key-index.js'
-import type { RevisionLog } from './log/revision-log.js'
+import { SURVIVOR_COUNT_BYTES } from './compaction/survivor-counts.ts'
+import { CHUNK_BYTES } from './log/chunk.ts'
+import type { KeyIndex } from './keys/key-index.ts'
+import type { RevisionLog } from './log/revision-log.ts'
 
 export interface IndexSize {
   readonly bytes: number

@@ -6,7 +6,7 @@
 //   9       8     sub revision, u64 big-endian
 //   17      1     0x74 't', only for a tombstone
 
-import { CorruptStore } from './corrupt-store.js'
+import { CorruptStore } from './corrupt-store.ts'
 
 export const REVISION_KEY_BYTES = 17
 export const TOMBSTONE_KEY_BYTES = 18

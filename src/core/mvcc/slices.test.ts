@@ -1,6 +1,6 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { sortSteps } from './slices.js'
+import { seededRandom } from '#support/base.ts'
+import { sortSteps } from './slices.ts'
 
 t.test('sorts any length in steps', async (t) => {
   const random = seededRandom()

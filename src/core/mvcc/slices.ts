@@ -1,8 +1,8 @@
 // Helpers for `Steps`: generators that yield wherever a long task may pause (env/scheduler.ts). Writes happen during
 // the pauses, so such a task must read at a fixed revision.
 
-import { invariant } from '../../base/index.js'
-import type { Steps } from '../../env/index.js'
+import { invariant } from '../../base/index.ts'
+import type { Steps } from '../../env/index.ts'
 
 export type { Steps }
 

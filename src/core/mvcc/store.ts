@@ -15,35 +15,35 @@
 // the leader removes revisions. So a read that spans several event-loop turns *pins* its revision, which delays that
 // removal (read/read-pins.ts).
 
-import { invariant, type Key } from '../../base/index.js'
-import { type Backend, type Clock, type RowSink, type TaskQueue, schedulerOf } from '../../env/index.js'
-import type { StoredChange } from './change.js'
+import { invariant, type Key } from '../../base/index.ts'
+import { type Backend, type Clock, type RowSink, type TaskQueue, schedulerOf } from '../../env/index.ts'
+import type { StoredChange } from './change.ts'
 import {
   type CompactionObserver,
   Compactor,
   FINISHED_COMPACT_KEY,
   SCHEDULED_COMPACT_KEY,
-} from './compaction/compaction.js'
-import { CorruptStore } from './corrupt-store.js'
-import { CompactionHashes, type HashKvResult, hashKvSteps } from './compaction/hash.js'
-import { LogReader, readPrevKvSteps } from './history.js'
-import { IndexReader } from './read/index-reader.js'
-import { TOMBSTONE_BYTES, deletionBytes } from './index-size.js'
-import { KeyIndex } from './keys/key-index.js'
-import { KeyState } from './keys/key-record.js'
-import { LOST_PUTS_KEY } from './keys/lost-puts.js'
-import { PinnedView, type ViewHolder } from './read/pinned-view.js'
-import { type PrefixMeter, PrefixMeters } from './keys/prefix-meters.js'
-import { type RangeQuery, type RangeResult, tryGet } from './read/range.js'
-import { ReadBackOff } from './log/read-back-off.js'
-import { type PinHolder, ReadPins } from './read/read-pins.js'
-import { type OnLeasedKey, IndexRebuilder, type StoreLoadOptions } from './index-rebuilder.js'
-import { readMainRevision, REVISION_KEY_BYTES } from './revision-key.js'
-import { RevisionLog } from './log/revision-log.js'
-import { RevisionView } from './read/revision-view.js'
-import type { Steps } from './slices.js'
-import { type ChangedKey, COLD, type KeyFilter, type WatchSource } from './watch/index.js'
-import { WriteTxn } from './write-txn.js'
+} from './compaction/compaction.ts'
+import { CorruptStore } from './corrupt-store.ts'
+import { CompactionHashes, type HashKvResult, hashKvSteps } from './compaction/hash.ts'
+import { LogReader, readPrevKvSteps } from './history.ts'
+import { IndexReader } from './read/index-reader.ts'
+import { TOMBSTONE_BYTES, deletionBytes } from './index-size.ts'
+import { KeyIndex } from './keys/key-index.ts'
+import { KeyState } from './keys/key-record.ts'
+import { LOST_PUTS_KEY } from './keys/lost-puts.ts'
+import { PinnedView, type ViewHolder } from './read/pinned-view.ts'
+import { type PrefixMeter, PrefixMeters } from './keys/prefix-meters.ts'
+import { type RangeQuery, type RangeResult, tryGet } from './read/range.ts'
+import { ReadBackOff } from './log/read-back-off.ts'
+import { type PinHolder, ReadPins } from './read/read-pins.ts'
+import { type OnLeasedKey, IndexRebuilder, type StoreLoadOptions } from './index-rebuilder.ts'
+import { readMainRevision, REVISION_KEY_BYTES } from './revision-key.ts'
+import { RevisionLog } from './log/revision-log.ts'
+import { RevisionView } from './read/revision-view.ts'
+import type { Steps } from './slices.ts'
+import { type ChangedKey, COLD, type KeyFilter, type WatchSource } from './watch/index.ts'
+import { WriteTxn } from './write-txn.ts'
 
 export interface StoreOptions extends StoreLoadOptions {
   readonly clock: Clock

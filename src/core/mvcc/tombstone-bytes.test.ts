@@ -1,9 +1,9 @@
 import t from 'tap'
-import { seededRandom, seedsToRun } from '#support/base.js'
-import { RandomHistory } from '#support/core/mvcc/histories.js'
-import { commit, openStore } from '#support/core/mvcc.js'
-import { FIRST_KEY, OPEN_END } from './keys/key-index.js'
-import { runStepsToEnd } from './slices.js'
+import { seededRandom, seedsToRun } from '#support/base.ts'
+import { RandomHistory } from '#support/core/mvcc/histories.ts'
+import { commit, openStore } from '#support/core/mvcc.ts'
+import { FIRST_KEY, OPEN_END } from './keys/key-index.ts'
+import { runStepsToEnd } from './slices.ts'
 
 t.test('the size of all tombstones equals a naive sum, also after a restart', async (t) => {
   for (const seed of seedsToRun(3)) {

@@ -13,14 +13,14 @@
 //
 // A transaction that changes nothing creates no revision.
 
-import { invariant, type Key, type LeaseId } from '../../base/index.js'
-import { encodeDeletion, encodeKeyValue, encodeTombstone, leaseBytesOf } from '../../proto/index.js'
-import { NewPut, StoredChange } from './change.js'
-import { type KeyIndex, OPEN_END } from './keys/key-index.js'
-import { type KeyRecord, KeyState } from './keys/key-record.js'
-import type { PrefixMeters } from './keys/prefix-meters.js'
-import type { RevisionLog } from './log/revision-log.js'
-import type { Steps } from './slices.js'
+import { invariant, type Key, type LeaseId } from '../../base/index.ts'
+import { encodeDeletion, encodeKeyValue, encodeTombstone, leaseBytesOf } from '../../proto/index.ts'
+import { NewPut, StoredChange } from './change.ts'
+import { type KeyIndex, OPEN_END } from './keys/key-index.ts'
+import { type KeyRecord, KeyState } from './keys/key-record.ts'
+import type { PrefixMeters } from './keys/prefix-meters.ts'
+import type { RevisionLog } from './log/revision-log.ts'
+import type { Steps } from './slices.ts'
 
 /** Initial list of changes, shared by all transactions to save an allocation. Never modified. */
 const NO_CHANGES: StoredChange[] = []

@@ -1,17 +1,17 @@
 // Elections: conditions for campaigning, counting votes, and voting for other candidates (Raft paper 5.2, 5.4.1; thesis
 // 9.6).
 
-import { EMPTY_BYTES, equalBytes, NO_MEMBER, NO_TERM } from '../../base/index.js'
-import type { Term } from '../../base/index.js'
-import { becomeLeading } from './leader.js'
-import { allVoters } from './configuration.js'
-import { committedTermOf, setCommitted } from './dialect.js'
-import { MessageType } from './pb.js'
-import type { Message } from './pb.js'
-import type { Raft } from './raft.js'
-import type { VoteResult } from './quorum.js'
-import { LeaderSuspicion } from './succession.js'
-import type { SuspicionCause } from './trace.js'
+import { EMPTY_BYTES, equalBytes, NO_MEMBER, NO_TERM } from '../../base/index.ts'
+import type { Term } from '../../base/index.ts'
+import { becomeLeading } from './leader.ts'
+import { allVoters } from './configuration.ts'
+import { committedTermOf, setCommitted } from './dialect.ts'
+import { MessageType } from './pb.ts'
+import type { Message } from './pb.ts'
+import type { Raft } from './raft.ts'
+import type { VoteResult } from './quorum.ts'
+import { LeaderSuspicion } from './succession.ts'
+import type { SuspicionCause } from './trace.ts'
 
 type Campaign = 'preElection' | 'election' | 'transfer'
 

@@ -1,10 +1,10 @@
 // Encoding of configuration changes in log entries.
 
-import { MalformedMessage } from '../../proto/index.js'
-import { toConfChangeV2 } from './config-change.js'
-import { ConfChangeCodec, ConfChangeV2Codec, EntryType } from './pb.js'
-import type { ConfChange, ConfChangeV2 } from './pb.js'
-import type { EntryPayload } from './raft.js'
+import { MalformedMessage } from '../../proto/index.ts'
+import { toConfChangeV2 } from './config-change.ts'
+import { ConfChangeCodec, ConfChangeV2Codec, EntryType } from './pb.ts'
+import type { ConfChange, ConfChangeV2 } from './pb.ts'
+import type { EntryPayload } from './raft.ts'
 
 export const encodeConfChange = (change: ConfChange | ConfChangeV2): EntryPayload =>
   'changes' in change

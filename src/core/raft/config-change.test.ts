@@ -1,10 +1,10 @@
 import t from 'tap'
-import { memberId } from '../../base/index.js'
-import type { MemberId } from '../../base/index.js'
-import { runSeed, seededRandom } from '#support/base.js'
-import { matches } from '#support/match.js'
-import { entersJointConfig, leavesJointConfig, toConfChangeV2, changeConfiguration } from './config-change.js'
-import { decodeConfChange, encodeConfChange } from './conf-change-entry.js'
+import { memberId } from '../../base/index.ts'
+import type { MemberId } from '../../base/index.ts'
+import { runSeed, seededRandom } from '#support/base.ts'
+import { matches } from '#support/match.ts'
+import { entersJointConfig, leavesJointConfig, toConfChangeV2, changeConfiguration } from './config-change.ts'
+import { decodeConfChange, encodeConfChange } from './conf-change-entry.ts'
 import {
   allMembers,
   confStateOf,
@@ -12,8 +12,8 @@ import {
   isJoint,
   configurationError,
   configurationOf,
-} from './configuration.js'
-import type { Configuration } from './configuration.js'
+} from './configuration.ts'
+import type { Configuration } from './configuration.ts'
 import {
   ConfChange,
   ConfChangeSingle,
@@ -22,7 +22,7 @@ import {
   ConfChangeV2,
   ConfState,
   EntryType,
-} from './pb.js'
+} from './pb.ts'
 
 const TYPES: Readonly<Record<string, number>> = {
   v: ConfChangeType.ConfChangeAddNode,

@@ -1,12 +1,12 @@
 // Applies a committed configuration change to a configuration (Raft thesis 4.1 and 4.3; etcd-io/raft
 // confchange/confchange.go).
 
-import { NO_MEMBER } from '../../base/index.js'
-import type { MemberId } from '../../base/index.js'
-import { sortedMemberIds, checkedConfiguration, isJoint } from './configuration.js'
-import type { Configuration } from './configuration.js'
-import { ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2 } from './pb.js'
-import type { ConfChange } from './pb.js'
+import { NO_MEMBER } from '../../base/index.ts'
+import type { MemberId } from '../../base/index.ts'
+import { sortedMemberIds, checkedConfiguration, isJoint } from './configuration.ts'
+import type { Configuration } from './configuration.ts'
+import { ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2 } from './pb.ts'
+import type { ConfChange } from './pb.ts'
 
 /** A change that cannot be applied to the configuration. It is returned, not thrown: a proposal may hold anything. */
 interface InvalidChange {

@@ -1,8 +1,8 @@
 import t from 'tap'
-import { index, memberId } from '../../base/index.js'
-import { EMPTY_CONFIGURATION } from './configuration.js'
-import type { Configuration } from './configuration.js'
-import { ConfigurationHistory } from './configuration-history.js'
+import { index, memberId } from '../../base/index.ts'
+import { EMPTY_CONFIGURATION } from './configuration.ts'
+import type { Configuration } from './configuration.ts'
+import { ConfigurationHistory } from './configuration-history.ts'
 
 const voters = (...ids: number[]): Configuration => ({
   ...EMPTY_CONFIGURATION,

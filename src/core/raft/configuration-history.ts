@@ -5,8 +5,8 @@
 // applied to the snapshot's they would corrupt it. So each snapshot starts an era, and a change finds its era by its
 // index.
 
-import type { Index } from '../../base/index.js'
-import type { Configuration } from './configuration.js'
+import type { Index } from '../../base/index.ts'
+import type { Configuration } from './configuration.ts'
 
 interface Era {
   /** The era's entries come after this index. */

@@ -1,8 +1,8 @@
 // Raft's configuration (who votes and who learns) as an immutable value, and its conversion to and from ConfState.
 
-import { invariant, NO_MEMBER } from '../../base/index.js'
-import type { MemberId } from '../../base/index.js'
-import { ConfState } from './pb.js'
+import { invariant, NO_MEMBER } from '../../base/index.ts'
+import type { MemberId } from '../../base/index.ts'
+import { ConfState } from './pb.ts'
 
 /** Read-only view of etcd's ConfState. */
 export interface ConfStateView {

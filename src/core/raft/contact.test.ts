@@ -1,7 +1,7 @@
 import t from 'tap'
-import { memberId } from '../../base/index.js'
-import { EMPTY_CONFIGURATION } from './configuration.js'
-import { QuorumContact } from './contact.js'
+import { memberId } from '../../base/index.ts'
+import { EMPTY_CONFIGURATION } from './configuration.ts'
+import { QuorumContact } from './contact.ts'
 
 t.test('a node is in touch while its leader is, or while a quorum takes part in an election', async (t) => {
   const members = { ...EMPTY_CONFIGURATION, voters: [1n, 2n, 3n, 4n, 5n].map(memberId) }

@@ -3,9 +3,9 @@
 // A node is in touch as long as its leader hears from a quorum. During an election, it is in touch as long as it
 // receives vote requests or responses from a quorum.
 
-import type { MemberId } from '../../base/index.js'
-import type { Configuration } from './configuration.js'
-import { highestReachedByQuorum } from './quorum.js'
+import type { MemberId } from '../../base/index.ts'
+import type { Configuration } from './configuration.ts'
+import { highestReachedByQuorum } from './quorum.ts'
 
 export class QuorumContact {
   #ticks = 0

@@ -14,8 +14,8 @@
 //
 // etcd sends 0 or nothing there, which always means "no statement". Other files use `rejectHint` only in etcd's sense.
 
-import { type Index, type Term, equalBytes, index as toIndex, term as toTerm } from '../../base/index.js'
-import type { Message } from './pb.js'
+import { type Index, type Term, equalBytes, index as toIndex, term as toTerm } from '../../base/index.ts'
+import type { Message } from './pb.ts'
 
 export function setLeaderState(message: Message, ticksWithoutQuorum: number): void {
   message.rejectHint = toIndex(1 + ticksWithoutQuorum)

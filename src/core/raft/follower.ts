@@ -6,13 +6,13 @@
 // because the leader counts it towards a commit. Heartbeat responses leave at once, so that a follower with a slow disk
 // does not look dead.
 
-import { index as toIndex, NO_MEMBER, NO_TERM } from '../../base/index.js'
-import { campaign, onPreVoteGranted } from './candidate.js'
-import { configurationError, configurationOf } from './configuration.js'
-import * as dialect from './dialect.js'
-import { Message, MessageType } from './pb.js'
-import type { Snapshot } from './pb.js'
-import type { Raft } from './raft.js'
+import { index as toIndex, NO_MEMBER, NO_TERM } from '../../base/index.ts'
+import { campaign, onPreVoteGranted } from './candidate.ts'
+import { configurationError, configurationOf } from './configuration.ts'
+import * as dialect from './dialect.ts'
+import { Message, MessageType } from './pb.ts'
+import type { Snapshot } from './pb.ts'
+import type { Raft } from './raft.ts'
 
 export const stepFollower = (raft: Raft, message: Message): void => {
   switch (message.type) {

@@ -1,7 +1,7 @@
 import t from 'tap'
-import { index } from '../../base/index.js'
-import { seededRandom } from '#support/base.js'
-import { Inflights } from './inflights.js'
+import { index } from '../../base/index.ts'
+import { seededRandom } from '#support/base.ts'
+import { Inflights } from './inflights.ts'
 
 t.test('is full at the message limit', async (t) => {
   const window = new Inflights(3, 0)

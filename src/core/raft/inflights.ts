@@ -1,7 +1,7 @@
 // The window of appends that were sent to one follower and are not yet acknowledged.
 
-import { invariant, RingQueue } from '../../base/index.js'
-import type { Index } from '../../base/index.js'
+import { invariant, RingQueue } from '../../base/index.ts'
+import type { Index } from '../../base/index.ts'
 
 /** Bytes by which a window smaller than `FIRST_BYTES` grows with each acknowledged append. */
 const GROWTH_BYTES = 32 * 1024

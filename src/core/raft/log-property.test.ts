@@ -1,12 +1,12 @@
 // Compares the log with a simple model: a plain array, and cursors that the test moves itself.
 
 import t from 'tap'
-import { index, term } from '../../base/index.js'
-import { runSeed, seededRandom, type SeededRandom } from '#support/base.js'
-import { entryBytes } from './entry-bytes.js'
-import { RaftLog } from './log.js'
-import type { LogPosition } from './log.js'
-import { Entry, EntryType, Snapshot, SnapshotMetadata } from './pb.js'
+import { index, term } from '../../base/index.ts'
+import { runSeed, seededRandom, type SeededRandom } from '#support/base.ts'
+import { entryBytes } from './entry-bytes.ts'
+import { RaftLog } from './log.ts'
+import type { LogPosition } from './log.ts'
+import { Entry, EntryType, Snapshot, SnapshotMetadata } from './pb.ts'
 
 const STEPS = 4000
 

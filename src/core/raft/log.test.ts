@@ -1,9 +1,9 @@
 import t from 'tap'
-import { index, InvariantViolation, term } from '../../base/index.js'
-import { ENTRY_OVERHEAD_BYTES } from './entry-bytes.js'
-import { commitImpliedByConfChanges, entriesContinueLog, RaftLog } from './log.js'
-import type { LogStart } from './log.js'
-import { Entry, EntryType, Snapshot, SnapshotMetadata } from './pb.js'
+import { index, InvariantViolation, term } from '../../base/index.ts'
+import { ENTRY_OVERHEAD_BYTES } from './entry-bytes.ts'
+import { commitImpliedByConfChanges, entriesContinueLog, RaftLog } from './log.ts'
+import type { LogStart } from './log.ts'
+import { Entry, EntryType, Snapshot, SnapshotMetadata } from './pb.ts'
 
 const entry = (at: number, of: number, data = ''): Entry => {
   const e = new Entry()

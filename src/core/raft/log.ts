@@ -9,12 +9,12 @@
 // Two chains of cursors, each in order: applied <= applying <= min(committed, stable), and stable <= handedOut <= last.
 // Entries after `handedOut` wait for the next append job; those up to `stable` are known to be durable here.
 
-import { index as toIndex, invariant, InvariantViolation, NO_INDEX, NO_TERM } from '../../base/index.js'
-import type { Index, Term } from '../../base/index.js'
-import { entryBytes } from './entry-bytes.js'
-import { type LogPosition, PastTerms } from './past-terms.js'
-import { EntryType } from './pb.js'
-import type { Entry, Snapshot } from './pb.js'
+import { index as toIndex, invariant, InvariantViolation, NO_INDEX, NO_TERM } from '../../base/index.ts'
+import type { Index, Term } from '../../base/index.ts'
+import { entryBytes } from './entry-bytes.ts'
+import { type LogPosition, PastTerms } from './past-terms.ts'
+import { EntryType } from './pb.ts'
+import type { Entry, Snapshot } from './pb.ts'
 
 /** Maximum of entries in one batch for apply, so that the member can check its time budget between batches. */
 const ENTRIES_TO_APPLY_MAX = 32

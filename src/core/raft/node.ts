@@ -23,14 +23,14 @@
 //
 // A loop that waited for each write would be simpler, but a slow sync would then delay heartbeats and reads too.
 
-import { invariant, InvariantViolation, NO_TERM } from '../../base/index.js'
-import type { Index, MemberId, Term } from '../../base/index.js'
-import { endsPair, partnerOf, toConfChangeV2 } from './config-change.js'
-import { campaign, onOwnVoteDurable, suspectLeader, tickElection } from './candidate.js'
-import { encodeConfChange } from './conf-change-entry.js'
-import { entryBytes } from './entry-bytes.js'
-import { setForwardedTerm } from './dialect.js'
-import { forwardToLeader } from './follower.js'
+import { invariant, InvariantViolation, NO_TERM } from '../../base/index.ts'
+import type { Index, MemberId, Term } from '../../base/index.ts'
+import { endsPair, partnerOf, toConfChangeV2 } from './config-change.ts'
+import { campaign, onOwnVoteDurable, suspectLeader, tickElection } from './candidate.ts'
+import { encodeConfChange } from './conf-change-entry.ts'
+import { entryBytes } from './entry-bytes.ts'
+import { setForwardedTerm } from './dialect.ts'
+import { forwardToLeader } from './follower.ts'
 import {
   maybeLeaveJoint,
   onMembersChanged,
@@ -42,24 +42,24 @@ import {
   resign,
   startTransfer,
   tickLeader,
-} from './leader.js'
-import type { StableMark } from './log.js'
-import { confStateOf } from './configuration.js'
-import { Entry, EntryType, HardState, Message, MessageType } from './pb.js'
-import type { ConfChange, ConfChangeV2, ConfState, Snapshot } from './pb.js'
-import { Raft } from './raft.js'
-import type { EntryPayload } from './raft.js'
-import type { ReadState } from './read-index.js'
-import { flushReplicasBehind, flushNextReplica } from './replica-feed.js'
-import { flushReplication } from './replication.js'
-import type { EntryRead, RaftConfig, RaftState } from './settings.js'
-import { statusOf } from './status.js'
-import type { RaftStatus } from './status.js'
-import { step } from './step.js'
-import { onEntriesRead } from './stored-entries.js'
-import type { Role } from './trace.js'
-import type { WitnessRequest, WitnessResponse, WitnessStatus } from './witness-types.js'
-import { Witness } from './witness.js'
+} from './leader.ts'
+import type { StableMark } from './log.ts'
+import { confStateOf } from './configuration.ts'
+import { Entry, EntryType, HardState, Message, MessageType } from './pb.ts'
+import type { ConfChange, ConfChangeV2, ConfState, Snapshot } from './pb.ts'
+import { Raft } from './raft.ts'
+import type { EntryPayload } from './raft.ts'
+import type { ReadState } from './read-index.ts'
+import { flushReplicasBehind, flushNextReplica } from './replica-feed.ts'
+import { flushReplication } from './replication.ts'
+import type { EntryRead, RaftConfig, RaftState } from './settings.ts'
+import { statusOf } from './status.ts'
+import type { RaftStatus } from './status.ts'
+import { step } from './step.ts'
+import { onEntriesRead } from './stored-entries.ts'
+import type { Role } from './trace.ts'
+import type { WitnessRequest, WitnessResponse, WitnessStatus } from './witness-types.ts'
+import { Witness } from './witness.ts'
 
 /**
  * `dropped`: the proposal will never commit. `accepted`: it may commit or be lost on the way; only applying it tells.

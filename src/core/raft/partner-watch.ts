@@ -1,10 +1,10 @@
 // Decides when one of two voters needs the claim, and when it no longer does. This is only timing: a wrong decision
 // costs a pause or a needless claim, never safety.
 
-import { type Index, NO_INDEX } from '../../base/index.js'
-import type { Progress } from './progress.js'
-import type { Raft } from './raft.js'
-import type { ClaimCause } from './witness-types.js'
+import { type Index, NO_INDEX } from '../../base/index.ts'
+import type { Progress } from './progress.ts'
+import type { Raft } from './raft.ts'
+import type { ClaimCause } from './witness-types.ts'
 
 // All times are in election timeouts.
 

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { type Term, index } from '../../base/index.js'
-import { PastTerms } from './past-terms.js'
+import { type Term, index } from '../../base/index.ts'
+import { PastTerms } from './past-terms.ts'
 
 t.test('knows the newest 1024 terms, however many entries they have', async (t) => {
   const terms = new PastTerms({ index: index(2), term: 1 as Term })

@@ -1,6 +1,6 @@
 // The terms of the entries that have left memory. A leader needs them to send such entries from storage.
 
-import { type Index, type Term, index as toIndex } from '../../base/index.js'
+import { type Index, type Term, index as toIndex } from '../../base/index.ts'
 
 /** A position in the log. */
 export interface LogPosition {

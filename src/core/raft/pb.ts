@@ -1,6 +1,6 @@
 // Short names for the records of raftpb.
 
-import { raftpb } from '../../proto/index.js'
+import { raftpb } from '../../proto/index.ts'
 
 export const {
   ConfChange,

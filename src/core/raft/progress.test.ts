@@ -1,8 +1,8 @@
 import t from 'tap'
-import { index } from '../../base/index.js'
-import { raftpb } from '../../proto/index.js'
-import { Progress } from './progress.js'
-import type { ProgressState } from './progress.js'
+import { index } from '../../base/index.ts'
+import { raftpb } from '../../proto/index.ts'
+import { Progress } from './progress.ts'
+import type { ProgressState } from './progress.ts'
 
 const progress = (state: ProgressState, match: number, next: number, pending = 0): Progress => {
   const p = new Progress(index(match + 1), false, 4, 0)

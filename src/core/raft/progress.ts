@@ -24,11 +24,11 @@
 //   the append after 35 is rejected         probe       30      31     ignored: it does not answer the probe
 //   36 is acknowledged                      replicate   36      37
 
-import { index as toIndex, invariant } from '../../base/index.js'
-import type { Index } from '../../base/index.js'
-import { Inflights } from './inflights.js'
-import type { Entry } from './pb.js'
-import type { EntryRead } from './settings.js'
+import { index as toIndex, invariant } from '../../base/index.ts'
+import type { Index } from '../../base/index.ts'
+import { Inflights } from './inflights.ts'
+import type { Entry } from './pb.ts'
+import type { EntryRead } from './settings.ts'
 
 /** probe: one append at a time. replicate: pipelined appends. snapshot: no appends until the transfer ends. */
 export type ProgressState = 'probe' | 'replicate' | 'snapshot'

@@ -1,7 +1,7 @@
 import t from 'tap'
-import { memberId } from '../../base/index.js'
-import type { MemberId } from '../../base/index.js'
-import { quorumOf, highestReachedByQuorum, voteResult } from './quorum.js'
+import { memberId } from '../../base/index.ts'
+import type { MemberId } from '../../base/index.ts'
+import { quorumOf, highestReachedByQuorum, voteResult } from './quorum.ts'
 
 const ids = (...list: number[]): MemberId[] => list.map((id) => memberId(BigInt(id)))
 

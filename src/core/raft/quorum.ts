@@ -1,6 +1,6 @@
 // Majorities of one voter set, and of a joint configuration where both sets must agree (Raft thesis 4.3).
 
-import type { MemberId } from '../../base/index.js'
+import type { MemberId } from '../../base/index.ts'
 
 /** A pair of voter sets; `outgoing` is empty outside a joint configuration. An empty set agrees with everything. */
 export interface VoterSets {

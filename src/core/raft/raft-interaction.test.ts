@@ -3,9 +3,9 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { Interaction } from '#support/core/raft/interaction.js'
+import { Interaction } from '#support/core/raft/interaction.ts'
 
-const directory = join(import.meta.dirname, '../../../src/core/raft/testdata')
+const directory = join(import.meta.dirname, 'testdata')
 const names = readdirSync(directory).filter((name) => name.endsWith('.txt'))
 
 /**

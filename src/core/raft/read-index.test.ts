@@ -1,7 +1,7 @@
 import t from 'tap'
-import { index, memberId, NO_TERM } from '../../base/index.js'
-import type { MemberId } from '../../base/index.js'
-import { decodeReadNumber, encodeReadNumber, MAX_PENDING_READS, ReadQueue } from './read-index.js'
+import { index, memberId, NO_TERM } from '../../base/index.ts'
+import type { MemberId } from '../../base/index.ts'
+import { decodeReadNumber, encodeReadNumber, MAX_PENDING_READS, ReadQueue } from './read-index.ts'
 
 const [one, two, three, four] = [1n, 2n, 3n, 4n].map(memberId) as [MemberId, MemberId, MemberId, MemberId]
 const of3 = { voters: [one, two, three], outgoing: [] }

@@ -1,9 +1,9 @@
 // Linearizable reads without log entries (Raft thesis 6.4). A leader notes its commit index and proves by one round of
 // heartbeats that it still led at that moment; then the read may be served at that index.
 
-import type { Index, MemberId, Term } from '../../base/index.js'
-import { highestReachedByQuorum } from './quorum.js'
-import type { VoterSets } from './quorum.js'
+import type { Index, MemberId, Term } from '../../base/index.ts'
+import { highestReachedByQuorum } from './quorum.ts'
+import type { VoterSets } from './quorum.ts'
 
 /** Maximum of reads waiting at a leader, parked ones included; more are dropped, and their callers ask again. */
 export const MAX_PENDING_READS = 4096

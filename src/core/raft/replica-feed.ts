@@ -11,9 +11,9 @@
 //
 // Rejected: one append in flight per replica. With a single client that is still a message per write and replica.
 
-import type { Index } from '../../base/index.js'
-import { type Progress, WantsAppend } from './progress.js'
-import type { Raft } from './raft.js'
+import type { Index } from '../../base/index.ts'
+import { type Progress, WantsAppend } from './progress.ts'
+import type { Raft } from './raft.ts'
 
 /** Holds back the pending append to `replica`, unless it must leave now. Returns true if it is held back. */
 export const maybeDeferReplicaAppend = (raft: Raft, replica: Progress): boolean => {

@@ -1,17 +1,17 @@
 // Messages that a leader sends on its own: appends, snapshots and heartbeats.
 
-import { EMPTY_BYTES, NO_INDEX, index as toIndex } from '../../base/index.js'
-import type { Index, MemberId, Term } from '../../base/index.js'
-import { setLeaderState } from './dialect.js'
-import { MessageType } from './pb.js'
-import type { Entry } from './pb.js'
-import { WantsAppend } from './progress.js'
-import type { Progress } from './progress.js'
-import { highestReachedByQuorum } from './quorum.js'
-import type { Raft } from './raft.js'
-import { encodeReadNumber } from './read-index.js'
-import { maybeDeferReplicaAppend } from './replica-feed.js'
-import { takeStoredEntries } from './stored-entries.js'
+import { EMPTY_BYTES, NO_INDEX, index as toIndex } from '../../base/index.ts'
+import type { Index, MemberId, Term } from '../../base/index.ts'
+import { setLeaderState } from './dialect.ts'
+import { MessageType } from './pb.ts'
+import type { Entry } from './pb.ts'
+import { WantsAppend } from './progress.ts'
+import type { Progress } from './progress.ts'
+import { highestReachedByQuorum } from './quorum.ts'
+import type { Raft } from './raft.ts'
+import { encodeReadNumber } from './read-index.ts'
+import { maybeDeferReplicaAppend } from './replica-feed.ts'
+import { takeStoredEntries } from './stored-entries.ts'
 
 /**
  * Returns the ticks for which this leader has missed a quorum. Followers add them to their election timers, so a leader

@@ -1,13 +1,13 @@
 // Parameters of a node, and the state recovered from its log.
 
-import { invariant } from '../../base/index.js'
-import type { Index, MemberId } from '../../base/index.js'
-import type { LogHardState, Random, LeadershipRank } from '../../env/index.js'
-import type { LogPosition } from './log.js'
-import type { ConfStateView } from './configuration.js'
-import type { Entry, Snapshot } from './pb.js'
-import type { RaftTracer } from './trace.js'
-import type { Ticket, WitnessConfig } from './witness-types.js'
+import { invariant } from '../../base/index.ts'
+import type { Index, MemberId } from '../../base/index.ts'
+import type { LogHardState, Random, LeadershipRank } from '../../env/index.ts'
+import type { LogPosition } from './log.ts'
+import type { ConfStateView } from './configuration.ts'
+import type { Entry, Snapshot } from './pb.ts'
+import type { RaftTracer } from './trace.ts'
+import type { Ticket, WitnessConfig } from './witness-types.ts'
 
 export interface EntryRead {
   readonly follower: MemberId

@@ -1,11 +1,11 @@
 // A snapshot of a node's state for operators, metrics, promotion rules and tests.
 
-import type { Index, MemberId, Term } from '../../base/index.js'
-import { confStateOf } from './configuration.js'
-import type { ConfState } from './pb.js'
-import type { Progress, ProgressState } from './progress.js'
-import type { Raft } from './raft.js'
-import type { Role } from './trace.js'
+import type { Index, MemberId, Term } from '../../base/index.ts'
+import { confStateOf } from './configuration.ts'
+import type { ConfState } from './pb.ts'
+import type { Progress, ProgressState } from './progress.ts'
+import type { Raft } from './raft.ts'
+import type { Role } from './trace.ts'
 
 export interface PeerStatus {
   readonly id: MemberId

@@ -1,20 +1,20 @@
 // Entry point for messages of other members: drops malformed and foreign ones and compares terms (etcd-io/raft raft.go,
 // `Step`).
 
-import { NO_MEMBER, NO_TERM } from '../../base/index.js'
+import { NO_MEMBER, NO_TERM } from '../../base/index.ts'
 import {
   handleVoteRequest,
   isTransferVote,
   saveIgnoredPreVote,
   adoptCommitFromVote,
   stepCandidate,
-} from './candidate.js'
-import { stepFollower } from './follower.js'
-import { stepLeader } from './leader.js'
-import { entriesContinueLog } from './log.js'
-import { MessageType } from './pb.js'
-import type { Message } from './pb.js'
-import type { Raft } from './raft.js'
+} from './candidate.ts'
+import { stepFollower } from './follower.ts'
+import { stepLeader } from './leader.ts'
+import { entriesContinueLog } from './log.ts'
+import { MessageType } from './pb.ts'
+import type { Message } from './pb.ts'
+import type { Raft } from './raft.ts'
 
 /** Handles one message of another member, which is frozen from here on, its entries included. */
 export const step = (raft: Raft, message: Message): void => {

@@ -3,12 +3,12 @@
 //
 // Differs: etcd sends a snapshot to a follower that needs such an entry.
 
-import type { MemberId } from '../../base/index.js'
-import { entryBytes } from './entry-bytes.js'
-import type { Entry } from './pb.js'
-import { type Progress, WantsAppend } from './progress.js'
-import type { Raft } from './raft.js'
-import type { EntryRead } from './settings.js'
+import type { MemberId } from '../../base/index.ts'
+import { entryBytes } from './entry-bytes.ts'
+import type { Entry } from './pb.ts'
+import { type Progress, WantsAppend } from './progress.ts'
+import type { Raft } from './raft.ts'
+import type { EntryRead } from './settings.ts'
 
 /** Returns the entries of the next append to `peer`. Starts a read when none are at hand. */
 export function takeStoredEntries(raft: Raft, follower: MemberId, peer: Progress): Entry[] {

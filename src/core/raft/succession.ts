@@ -4,12 +4,12 @@
 // of that leader until a quorum agrees, so a wrong suspicion changes nothing. The rules of votes are those of
 // candidate.ts: this file decides only when to ask, and when to answer.
 
-import type { MemberId } from '../../base/index.js'
-import type { LeadershipRank } from '../../env/index.js'
-import type { RaftLog } from './log.js'
-import type { Message } from './pb.js'
-import type { RaftConfig } from './settings.js'
-import type { SuspicionCause } from './trace.js'
+import type { MemberId } from '../../base/index.ts'
+import type { LeadershipRank } from '../../env/index.ts'
+import type { RaftLog } from './log.ts'
+import type { Message } from './pb.ts'
+import type { RaftConfig } from './settings.ts'
+import type { SuspicionCause } from './trace.ts'
 
 /**
  * Extra ticks that a member waits after it gave way to a better candidate: time for that one's sync and a round trip.

@@ -1,8 +1,8 @@
 // Rare events worth a log line, a metric or a check; there is none per message or entry.
 
-import type { Index, MemberId, Term } from '../../base/index.js'
-import type { ConfState } from './pb.js'
-import type { ClaimCause } from './witness-types.js'
+import type { Index, MemberId, Term } from '../../base/index.ts'
+import type { ConfState } from './pb.ts'
+import type { ClaimCause } from './witness-types.ts'
 
 export type Role = 'follower' | 'preCandidate' | 'candidate' | 'leader'
 

@@ -1,9 +1,9 @@
 import t from 'tap'
-import { EARLIER_HISTORY, NO_MEMBER, clusterId, memberId } from '../../base/index.js'
-import { Message, MessageType } from './pb.js'
-import { ABANDONED_MS, type WitnessFacts, hearsWhileAside, mayServe, nextStep, stateOf } from './witness-decision.js'
-import { RequestTracker } from './witness-requests.js'
-import type { WitnessRecord } from './witness-types.js'
+import { EARLIER_HISTORY, NO_MEMBER, clusterId, memberId } from '../../base/index.ts'
+import { Message, MessageType } from './pb.ts'
+import { ABANDONED_MS, type WitnessFacts, hearsWhileAside, mayServe, nextStep, stateOf } from './witness-decision.ts'
+import { RequestTracker } from './witness-requests.ts'
+import type { WitnessRecord } from './witness-types.ts'
 
 const [SELF, PARTNER] = [memberId(1n), memberId(2n)]
 const OWNER = '9-00000000000000aa'

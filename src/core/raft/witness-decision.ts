@@ -13,12 +13,12 @@ import {
   NO_MEMBER,
   type Term,
   namesDiffer,
-} from '../../base/index.js'
-import type { WitnessNote } from './dialect.js'
-import type { Role } from './trace.js'
-import { type Message, MessageType } from './pb.js'
-import type { RequestFacts } from './witness-requests.js'
-import type { ClaimCause, Ticket, WitnessRecord, WitnessState } from './witness-types.js'
+} from '../../base/index.ts'
+import type { WitnessNote } from './dialect.ts'
+import type { Role } from './trace.ts'
+import { type Message, MessageType } from './pb.ts'
+import type { RequestFacts } from './witness-requests.ts'
+import type { ClaimCause, Ticket, WitnessRecord, WitnessState } from './witness-types.ts'
 
 // Times are in polls of 30 s, unless they are in milliseconds.
 

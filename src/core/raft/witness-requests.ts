@@ -7,7 +7,7 @@ import type {
   WitnessRecord,
   WitnessRequest,
   WitnessResponse,
-} from './witness-types.js'
+} from './witness-types.ts'
 
 /** A member that is alone, or waits for the claim, reads the record this many times as often. */
 const URGENT_POLLS = 6

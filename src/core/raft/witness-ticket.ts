@@ -1,11 +1,11 @@
 // A member's ticket for the witness, and the changes of voters in its log, which end a ticket.
 
-import { type Index, type MemberId, index as toIndex } from '../../base/index.js'
-import { decodeConfChange } from './conf-change-entry.js'
-import { endsPair } from './config-change.js'
-import { type Entry, EntryType } from './pb.js'
-import type { Raft } from './raft.js'
-import type { Ticket } from './witness-types.js'
+import { type Index, type MemberId, index as toIndex } from '../../base/index.ts'
+import { decodeConfChange } from './conf-change-entry.ts'
+import { endsPair } from './config-change.ts'
+import { type Entry, EntryType } from './pb.ts'
+import type { Raft } from './raft.ts'
+import type { Ticket } from './witness-types.ts'
 
 export class TicketKeeper {
   /** The ticket that is known to be durable. */

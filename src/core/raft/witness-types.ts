@@ -1,6 +1,6 @@
 // The data of the witness: its record, a member's ticket, and the requests that the member carries out for it.
 
-import type { ClusterId, HistoryName, Index, MemberId, Term } from '../../base/index.js'
+import type { ClusterId, HistoryName, Index, MemberId, Term } from '../../base/index.ts'
 
 /** Content of the witness. */
 export interface WitnessRecord {

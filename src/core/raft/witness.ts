@@ -11,16 +11,16 @@
 //
 // This file turns events into facts, and carries out the steps that witness-decision.ts chooses from them.
 
-import { type Index, type MemberId, NO_MEMBER, NO_TERM, type Term, invariant } from '../../base/index.js'
-import type { Random } from '../../env/index.js'
-import { mayCampaignForClaim } from './candidate.js'
-import { partnerOf } from './config-change.js'
-import { setWitnessNote, witnessNoteOf } from './dialect.js'
-import { becomeLeading, onAlone, resign } from './leader.js'
-import { type Entry, type Message, MessageType } from './pb.js'
-import type { Raft } from './raft.js'
-import type { RaftState } from './settings.js'
-import { PartnerWatch } from './partner-watch.js'
+import { type Index, type MemberId, NO_MEMBER, NO_TERM, type Term, invariant } from '../../base/index.ts'
+import type { Random } from '../../env/index.ts'
+import { mayCampaignForClaim } from './candidate.ts'
+import { partnerOf } from './config-change.ts'
+import { setWitnessNote, witnessNoteOf } from './dialect.ts'
+import { becomeLeading, onAlone, resign } from './leader.ts'
+import { type Entry, type Message, MessageType } from './pb.ts'
+import type { Raft } from './raft.ts'
+import type { RaftState } from './settings.ts'
+import { PartnerWatch } from './partner-watch.ts'
 import {
   type LocalStep,
   type RequestStep,
@@ -35,10 +35,10 @@ import {
   mayServe,
   nextStep,
   stateOf,
-} from './witness-decision.js'
-import { type Pending, type Purpose, RequestTracker, isClaim } from './witness-requests.js'
-import { TicketKeeper } from './witness-ticket.js'
-import type { WitnessConfig, WitnessRecord, WitnessRequest, WitnessResponse, WitnessStatus } from './witness-types.js'
+} from './witness-decision.ts'
+import { type Pending, type Purpose, RequestTracker, isClaim } from './witness-requests.ts'
+import { TicketKeeper } from './witness-ticket.ts'
+import type { WitnessConfig, WitnessRecord, WitnessRequest, WitnessResponse, WitnessStatus } from './witness-types.ts'
 
 /** Share of a poll for which the partner may know another version of the record. It covers the longest timeout. */
 const DIFFERING_POLLS = 1 / 3

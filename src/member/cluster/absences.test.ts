@@ -1,8 +1,8 @@
 import t from 'tap'
-import type { MemberId } from '../../base/index.js'
-import type { MemberRecord } from '../../proto/index.js'
-import { AbsentMemberTracker } from './absences.js'
-import { OneLeader, record } from '#support/member/cluster.js'
+import type { MemberId } from '../../base/index.ts'
+import type { MemberRecord } from '../../proto/index.ts'
+import { AbsentMemberTracker } from './absences.ts'
+import { OneLeader, record } from '#support/member/cluster.ts'
 
 const AFTER_MS = 60_000
 const TASK = 'remove absent members'

@@ -1,14 +1,14 @@
 // Tracks how long each other member has been unreachable. The leader removes those that have been away for longer than
 // `--quorate-remove-after`.
 
-import type { Membership } from '../../core/apply/index.js'
-import { type MemberId, hexId, assertAscending } from '../../base/index.js'
-import type { Clock, EventHistory, Status } from '../../env/index.js'
-import { type MemberRecord, errors } from '../../proto/index.js'
-import type { LeaderTracker } from '../consensus/leadership.js'
-import type { LeaderPlacement } from '../placement/placement.js'
-import type { AutoMemberChanges } from './auto-member-changes.js'
-import { describeMembers, membersWithoutStableLink, votersOf } from './reconfig-checks.js'
+import type { Membership } from '../../core/apply/index.ts'
+import { type MemberId, hexId, assertAscending } from '../../base/index.ts'
+import type { Clock, EventHistory, Status } from '../../env/index.ts'
+import { type MemberRecord, errors } from '../../proto/index.ts'
+import type { LeaderTracker } from '../consensus/leadership.ts'
+import type { LeaderPlacement } from '../placement/placement.ts'
+import type { AutoMemberChanges } from './auto-member-changes.ts'
+import { describeMembers, membersWithoutStableLink, votersOf } from './reconfig-checks.ts'
 
 const CHECK_MS = 1000
 /** If this process pauses for longer, all absences are counted from zero again: it could not observe the others. */

@@ -5,20 +5,20 @@
 // can claim them. A replacement is two changes, and between them the URLs are not listed. So its removal names the
 // successor, and any later leader lets that ID have those URLs.
 
-import type { Membership } from '../../core/apply/index.js'
-import type { MemberId } from '../../base/index.js'
-import { type Clock, Code, type Logger, type Status, type Requester } from '../../env/index.js'
-import { type MemberRecord, encodeMemberJson, errors, raftpb } from '../../proto/index.js'
-import type { PeerCredentials } from '../api.js'
-import type { LeaderTracker } from '../consensus/leadership.js'
-import type { RaftDriver } from '../consensus/raft-driver.js'
-import type { ReadBarrier } from '../inflight/read-barrier.js'
-import { confChange } from '../requests.js'
-import type { ConfigProposals } from './config-proposals.js'
-import type { LinkActivity } from '../consensus/connectivity.js'
-import { type LocalClusterRecords, automaticRemoval } from './local-cluster-records.js'
-import type { EtcdMembers } from './etcd-members.js'
-import type { ReconfigCheckInput } from './reconfig-checks.js'
+import type { Membership } from '../../core/apply/index.ts'
+import type { MemberId } from '../../base/index.ts'
+import { type Clock, Code, type Logger, type Status, type Requester } from '../../env/index.ts'
+import { type MemberRecord, encodeMemberJson, errors, raftpb } from '../../proto/index.ts'
+import type { PeerCredentials } from '../api.ts'
+import type { LeaderTracker } from '../consensus/leadership.ts'
+import type { RaftDriver } from '../consensus/raft-driver.ts'
+import type { ReadBarrier } from '../inflight/read-barrier.ts'
+import { confChange } from '../requests.ts'
+import type { ConfigProposals } from './config-proposals.ts'
+import type { LinkActivity } from '../consensus/connectivity.ts'
+import { type LocalClusterRecords, automaticRemoval } from './local-cluster-records.ts'
+import type { EtcdMembers } from './etcd-members.ts'
+import type { ReconfigCheckInput } from './reconfig-checks.ts'
 
 const { ConfChangeAddLearnerNode, ConfChangeRemoveNode } = raftpb.ConfChangeType
 

@@ -1,7 +1,7 @@
 import t from 'tap'
-import { EMPTY_BYTES, NO_MEMBER, clusterId, index, term } from '../../base/index.js'
-import type { LogEntry, RecoveredLog } from '../../env/index.js'
-import { BlankLogTracker } from './blank-log-tracker.js'
+import { EMPTY_BYTES, NO_MEMBER, clusterId, index, term } from '../../base/index.ts'
+import type { LogEntry, RecoveredLog } from '../../env/index.ts'
+import { BlankLogTracker } from './blank-log-tracker.ts'
 
 const entriesOf = (terms: readonly number[]): LogEntry[] =>
   terms.map((of, i) => ({ type: 0, term: term(of), index: index(i + 1), data: EMPTY_BYTES }))

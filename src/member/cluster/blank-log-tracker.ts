@@ -4,9 +4,9 @@
 // So if the cluster knows these attributes while the log is blank, the member has lost an earlier log
 // (test/sim/lost-disk.test.ts).
 
-import type { Term } from '../../base/index.js'
-import type { LogEntry, RecoveredLog } from '../../env/index.js'
-import { logEndOf } from '../state/log-end.js'
+import type { Term } from '../../base/index.ts'
+import type { LogEntry, RecoveredLog } from '../../env/index.ts'
+import { logEndOf } from '../state/log-end.ts'
 
 /** Term of the entries that initial members write themselves. Leaders have later ones. */
 export const BOOTSTRAP_TERM = 1

@@ -1,19 +1,19 @@
 // Decides the cluster version on the leader. On every member, records it in the store as the storage version (etcd
 // server/etcdserver/version/monitor.go).
 
-import type { Membership, RowBuffer } from '../../core/apply/index.js'
-import { type MemberId, NO_MEMBER, hexId, isLowerVersion, isVersion, minorOf, shortVersion } from '../../base/index.js'
-import type { Backend, Clock, Logger, Status, Timer, Requester } from '../../env/index.js'
-import type { RaftDriver } from '../consensus/raft-driver.js'
-import type { LeaderTracker } from '../consensus/leadership.js'
-import type { Proposer } from '../inflight/proposer.js'
-import { errors } from '../../proto/index.js'
-import { clusterVersionRequest } from '../requests.js'
-import type { BackendCommitter } from '../state/backend-committer.js'
-import type { EtcdMembers } from './etcd-members.js'
-import type { HeldVersion } from './held-version.js'
-import type { PeerVersions, PeerQueries } from './peer-queries.js'
-import { decideVersion } from './version-rules.js'
+import type { Membership, RowBuffer } from '../../core/apply/index.ts'
+import { type MemberId, NO_MEMBER, hexId, isLowerVersion, isVersion, minorOf, shortVersion } from '../../base/index.ts'
+import type { Backend, Clock, Logger, Status, Timer, Requester } from '../../env/index.ts'
+import type { RaftDriver } from '../consensus/raft-driver.ts'
+import type { LeaderTracker } from '../consensus/leadership.ts'
+import type { Proposer } from '../inflight/proposer.ts'
+import { errors } from '../../proto/index.ts'
+import { clusterVersionRequest } from '../requests.ts'
+import type { BackendCommitter } from '../state/backend-committer.ts'
+import type { EtcdMembers } from './etcd-members.ts'
+import type { HeldVersion } from './held-version.ts'
+import type { PeerVersions, PeerQueries } from './peer-queries.ts'
+import { decideVersion } from './version-rules.ts'
 
 const CHECK_MS = 4000
 /** Lowest cluster version at which the store gets a storage version. */

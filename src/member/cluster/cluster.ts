@@ -1,8 +1,8 @@
 // Cluster duties of a member: membership changes, calls to the leader, cluster version, leadership transfer, corruption
 // checks, removal.
 
-import type { ConfigDecision, Membership, RowBuffer } from '../../core/apply/index.js'
-import { type ClusterId, type MemberId, NO_MEMBER, type Term } from '../../base/index.js'
+import type { ConfigDecision, Membership, RowBuffer } from '../../core/apply/index.ts'
+import { type ClusterId, type MemberId, NO_MEMBER, type Term } from '../../base/index.ts'
 import {
   type Backend,
   type Clock,
@@ -14,9 +14,9 @@ import {
   type Status,
   type Requester,
   markExceptionsFatal,
-} from '../../env/index.js'
-import type { Store } from '../../core/mvcc/index.js'
-import { errors, raftpb } from '../../proto/index.js'
+} from '../../env/index.ts'
+import type { Store } from '../../core/mvcc/index.ts'
+import { errors, raftpb } from '../../proto/index.ts'
 import type {
   MemberClusterApi,
   JoinRequest,
@@ -24,36 +24,36 @@ import type {
   MembersOutcome,
   MemberReplacement,
   PeerCredentials,
-} from '../api.js'
-import type { LeaderTracker } from '../consensus/leadership.js'
-import type { RaftDriver } from '../consensus/raft-driver.js'
-import type { AppliedWaits } from '../inflight/applied-waits.js'
-import type { Proposer } from '../inflight/proposer.js'
-import type { ReadBarrier } from '../inflight/read-barrier.js'
-import type { RequestIds } from '../inflight/request-ids.js'
-import type { TimeoutCauses } from '../inflight/timeout-cause.js'
-import type { LeaderPlacement } from '../placement/placement.js'
-import type { BackendCommitter } from '../state/backend-committer.js'
-import { AbsentMemberTracker } from './absences.js'
-import { type LocalClusterRecords, parseRemovalCause } from './local-cluster-records.js'
-import { ClusterVersion } from './cluster-version.js'
-import { ConfigProposals } from './config-proposals.js'
-import { CorruptionChecks, type CorruptionOptions } from './corruption-checks.js'
-import { Downgrades } from './downgrades.js'
-import { EtcdMembers, type EtcdMembersOptions } from './etcd-members.js'
-import { BlankLogTracker } from './blank-log-tracker.js'
-import { HeldVersion, type HeldVersionStorage } from './held-version.js'
-import type { History } from './history.js'
-import { JoinRequestHandler } from './joins.js'
-import { LeaderCalls } from './leader-calls.js'
-import { LeaderTransfer } from './leader-transfer.js'
-import { MemberChanges } from './member-changes.js'
-import { AutoMemberChanges } from './auto-member-changes.js'
-import { AttributePublisher } from './publisher.js'
-import { PeerQueries } from './peer-queries.js'
-import { RemovalShutdown } from './removal.js'
-import { MemberReplacements } from './replacements.js'
-import { PublishedVoters } from './published-voters.js'
+} from '../api.ts'
+import type { LeaderTracker } from '../consensus/leadership.ts'
+import type { RaftDriver } from '../consensus/raft-driver.ts'
+import type { AppliedWaits } from '../inflight/applied-waits.ts'
+import type { Proposer } from '../inflight/proposer.ts'
+import type { ReadBarrier } from '../inflight/read-barrier.ts'
+import type { RequestIds } from '../inflight/request-ids.ts'
+import type { TimeoutCauses } from '../inflight/timeout-cause.ts'
+import type { LeaderPlacement } from '../placement/placement.ts'
+import type { BackendCommitter } from '../state/backend-committer.ts'
+import { AbsentMemberTracker } from './absences.ts'
+import { type LocalClusterRecords, parseRemovalCause } from './local-cluster-records.ts'
+import { ClusterVersion } from './cluster-version.ts'
+import { ConfigProposals } from './config-proposals.ts'
+import { CorruptionChecks, type CorruptionOptions } from './corruption-checks.ts'
+import { Downgrades } from './downgrades.ts'
+import { EtcdMembers, type EtcdMembersOptions } from './etcd-members.ts'
+import { BlankLogTracker } from './blank-log-tracker.ts'
+import { HeldVersion, type HeldVersionStorage } from './held-version.ts'
+import type { History } from './history.ts'
+import { JoinRequestHandler } from './joins.ts'
+import { LeaderCalls } from './leader-calls.ts'
+import { LeaderTransfer } from './leader-transfer.ts'
+import { MemberChanges } from './member-changes.ts'
+import { AutoMemberChanges } from './auto-member-changes.ts'
+import { AttributePublisher } from './publisher.ts'
+import { PeerQueries } from './peer-queries.ts'
+import { RemovalShutdown } from './removal.ts'
+import { MemberReplacements } from './replacements.ts'
+import { PublishedVoters } from './published-voters.ts'
 
 export interface ClusterSettings {
   readonly name: string

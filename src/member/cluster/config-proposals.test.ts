@@ -1,9 +1,9 @@
 import t from 'tap'
-import { type MemberId, NO_MEMBER, term } from '../../base/index.js'
-import { type MemberRecord, errors, raftpb } from '../../proto/index.js'
-import { type ConfChangeOutcome, ConfigProposals } from './config-proposals.js'
-import { HandClock } from '#support/env.js'
-import { matches } from '#support/match.js'
+import { type MemberId, NO_MEMBER, term } from '../../base/index.ts'
+import { type MemberRecord, errors, raftpb } from '../../proto/index.ts'
+import { type ConfChangeOutcome, ConfigProposals } from './config-proposals.ts'
+import { HandClock } from '#support/env.ts'
+import { matches } from '#support/match.ts'
 
 const MEMBERS: readonly MemberRecord[] = [
   { id: 7n as MemberId, peerUrls: [], isLearner: false, name: '', clientUrls: [] },

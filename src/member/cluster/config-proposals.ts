@@ -1,16 +1,16 @@
 // Configuration changes on their way through the log. They are rare, so they are not batched. Like other proposals they
 // wait for a leader, time out with a cause, and are answered with the result of applying them.
 
-import type { ConfigDecision } from '../../core/apply/index.js'
-import { type MemberId, NO_MEMBER, NO_TERM, type Term } from '../../base/index.js'
-import type { RawNode } from '../../core/raft/index.js'
-import { type Clock, Code, type Requester, type Status } from '../../env/index.js'
-import { type MemberRecord, errors, raftpb } from '../../proto/index.js'
-import type { LeaderTracker } from '../consensus/leadership.js'
-import type { RaftDriver } from '../consensus/raft-driver.js'
-import type { RequestIds } from '../inflight/request-ids.js'
-import type { TimeoutCauses } from '../inflight/timeout-cause.js'
-import { type RefusedClusterCall, refusedWith } from './leader-calls.js'
+import type { ConfigDecision } from '../../core/apply/index.ts'
+import { type MemberId, NO_MEMBER, NO_TERM, type Term } from '../../base/index.ts'
+import type { RawNode } from '../../core/raft/index.ts'
+import { type Clock, Code, type Requester, type Status } from '../../env/index.ts'
+import { type MemberRecord, errors, raftpb } from '../../proto/index.ts'
+import type { LeaderTracker } from '../consensus/leadership.ts'
+import type { RaftDriver } from '../consensus/raft-driver.ts'
+import type { RequestIds } from '../inflight/request-ids.ts'
+import type { TimeoutCauses } from '../inflight/timeout-cause.ts'
+import { type RefusedClusterCall, refusedWith } from './leader-calls.ts'
 
 /** Maximum of pending changes; more are refused. */
 const CHANGES_MAX = 1000

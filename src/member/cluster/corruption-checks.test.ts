@@ -1,12 +1,12 @@
 import t from 'tap'
-import { type MemberId, NO_MEMBER } from '../../base/index.js'
-import type { Status } from '../../env/index.js'
-import { type MemberRecord, errors } from '../../proto/index.js'
-import { CorruptionChecks, type CorruptionOptions, DataInconsistent } from './corruption-checks.js'
-import type { PeerHash } from './peer-queries.js'
-import { LogLines } from '#support/member.js'
-import { HandClock } from '#support/env.js'
-import { rejects } from '#support/match.js'
+import { type MemberId, NO_MEMBER } from '../../base/index.ts'
+import type { Status } from '../../env/index.ts'
+import { type MemberRecord, errors } from '../../proto/index.ts'
+import { CorruptionChecks, type CorruptionOptions, DataInconsistent } from './corruption-checks.ts'
+import type { PeerHash } from './peer-queries.ts'
+import { LogLines } from '#support/member.ts'
+import { HandClock } from '#support/env.ts'
+import { rejects } from '#support/match.ts'
 
 const OFF: CorruptionOptions = { initialCheck: false, periodMs: 0, compactHashMs: 0 }
 const ok = (hash: number, compactRevision = 5, revision = 10): PeerHash => ({

@@ -1,19 +1,19 @@
 // Compares the hashes of members' keys to detect corrupt data (etcd server/etcdserver/corrupt.go).
 
-import type { Membership } from '../../core/apply/index.js'
-import { type MemberId, NO_MEMBER, formatMs, hexId } from '../../base/index.js'
-import type { Clock, Logger, Timer } from '../../env/index.js'
-import type { HashKvResult, Store } from '../../core/mvcc/index.js'
-import { errors } from '../../proto/index.js'
-import { quorumOf } from '../consensus/connectivity.js'
-import type { LeaderTracker } from '../consensus/leadership.js'
-import type { Proposer } from '../inflight/proposer.js'
-import type { ReadBarrier } from '../inflight/read-barrier.js'
-import { corruptAlarmRequest } from '../requests.js'
-import type { EtcdMembers } from './etcd-members.js'
-import type { PeerHash, PeerQueries } from './peer-queries.js'
-import { votersOf } from './reconfig-checks.js'
-import type { MemberReplacements } from './replacements.js'
+import type { Membership } from '../../core/apply/index.ts'
+import { type MemberId, NO_MEMBER, formatMs, hexId } from '../../base/index.ts'
+import type { Clock, Logger, Timer } from '../../env/index.ts'
+import type { HashKvResult, Store } from '../../core/mvcc/index.ts'
+import { errors } from '../../proto/index.ts'
+import { quorumOf } from '../consensus/connectivity.ts'
+import type { LeaderTracker } from '../consensus/leadership.ts'
+import type { Proposer } from '../inflight/proposer.ts'
+import type { ReadBarrier } from '../inflight/read-barrier.ts'
+import { corruptAlarmRequest } from '../requests.ts'
+import type { EtcdMembers } from './etcd-members.ts'
+import type { PeerHash, PeerQueries } from './peer-queries.ts'
+import { votersOf } from './reconfig-checks.ts'
+import type { MemberReplacements } from './replacements.ts'
 
 export interface CorruptionOptions {
   /** Compares a restarting member with the others before it serves clients. */

@@ -2,19 +2,19 @@
 // (etcd server/etcdserver/version/downgrade.go, monitor.go). The effects of a downgrade, a lower cluster version and
 // storage version, are in cluster-version.ts.
 
-import type { Membership } from '../../core/apply/index.js'
-import { type MemberId, minorOf, shortVersion } from '../../base/index.js'
-import type { Clock, Logger, Status, Timer, Requester } from '../../env/index.js'
-import { errors } from '../../proto/index.js'
-import type { DowngradeApi, DowngradeOutcome } from '../api.js'
-import type { RaftDriver } from '../consensus/raft-driver.js'
-import type { LeaderTracker } from '../consensus/leadership.js'
-import type { Proposer } from '../inflight/proposer.js'
-import type { ReadBarrier } from '../inflight/read-barrier.js'
-import { downgradeRequest } from '../requests.js'
-import type { ClusterVersion } from './cluster-version.js'
-import type { PeerQueries } from './peer-queries.js'
-import { isDowngrade, parseTargetVersion } from './version-rules.js'
+import type { Membership } from '../../core/apply/index.ts'
+import { type MemberId, minorOf, shortVersion } from '../../base/index.ts'
+import type { Clock, Logger, Status, Timer, Requester } from '../../env/index.ts'
+import { errors } from '../../proto/index.ts'
+import type { DowngradeApi, DowngradeOutcome } from '../api.ts'
+import type { RaftDriver } from '../consensus/raft-driver.ts'
+import type { LeaderTracker } from '../consensus/leadership.ts'
+import type { Proposer } from '../inflight/proposer.ts'
+import type { ReadBarrier } from '../inflight/read-barrier.ts'
+import { downgradeRequest } from '../requests.ts'
+import type { ClusterVersion } from './cluster-version.ts'
+import type { PeerQueries } from './peer-queries.ts'
+import { isDowngrade, parseTargetVersion } from './version-rules.ts'
 
 export interface DowngradeOptions {
   readonly self: MemberId

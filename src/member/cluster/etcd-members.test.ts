@@ -1,9 +1,9 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import t from 'tap'
-import { matches } from '#support/match.js'
-import type { MemberId } from '../../base/index.js'
-import { LogLines } from '#support/member.js'
-import { EtcdMembers } from './etcd-members.js'
+import { matches } from '#support/match.ts'
+import type { MemberId } from '../../base/index.ts'
+import { LogLines } from '#support/member.ts'
+import { EtcdMembers } from './etcd-members.ts'
 
 function world() {
   const etcd = new Set<bigint>()

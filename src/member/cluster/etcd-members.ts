@@ -2,11 +2,11 @@
 // rebuilding members, and comparing the hashes of compactions unless the operator asks for it. This file also
 // warns about releases of etcd that apply other entries than we do (proto/requests/older-etcd.ts).
 
-import type { Membership } from '../../core/apply/index.js'
-import type { AuthStore } from '../../core/auth/index.js'
-import { type MemberId, hexId } from '../../base/index.js'
-import type { Logger, PeerNetwork } from '../../env/index.js'
-import { quoratepeer, releaseWithTxnChecks } from '../../proto/index.js'
+import type { Membership } from '../../core/apply/index.ts'
+import type { AuthStore } from '../../core/auth/index.ts'
+import { type MemberId, hexId } from '../../base/index.ts'
+import type { Logger, PeerNetwork } from '../../env/index.ts'
+import { quoratepeer, releaseWithTxnChecks } from '../../proto/index.ts'
 
 export interface EtcdMembersOptions {
   readonly membership: Pick<Membership, 'members'>

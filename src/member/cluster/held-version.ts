@@ -6,9 +6,9 @@
 // raising the version ends the hold on every member, also on those that were down or take their state from a snapshot
 // (held-version.test.ts).
 
-import { isLowerVersion, shortVersion } from '../../base/index.js'
-import type { Membership } from '../../core/apply/index.js'
-import type { Logger } from '../../env/index.js'
+import { isLowerVersion, shortVersion } from '../../base/index.ts'
+import type { Membership } from '../../core/apply/index.ts'
+import type { Logger } from '../../env/index.ts'
 
 /** Stores the held cluster version across restarts. */
 export interface HeldVersionStorage {

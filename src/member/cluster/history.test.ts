@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import t from 'tap'
-import { forSeeds, seededRandom, seedsToRun } from '#support/base.js'
+import { forSeeds, seededRandom, seedsToRun } from '#support/base.ts'
 import {
   EMPTY_BYTES,
   type HistoryName,
@@ -13,11 +13,11 @@ import {
   parseHistoryName,
   parseUnnamedIndex,
   term,
-} from '../../base/index.js'
-import { type LogEntry, type RecoveredLog, silentLogger } from '../../env/index.js'
-import { etcdserverpb, messageOf, raftpb } from '../../proto/index.js'
-import { clusterVersionRequest, publishRequest } from '../requests.js'
-import { History, type HistoryStorage } from './history.js'
+} from '../../base/index.ts'
+import { type LogEntry, type RecoveredLog, silentLogger } from '../../env/index.ts'
+import { etcdserverpb, messageOf, raftpb } from '../../proto/index.ts'
+import { clusterVersionRequest, publishRequest } from '../requests.ts'
+import { History, type HistoryStorage } from './history.ts'
 
 const [FIRST, LATER] = ['1800000000-0123456789abcdef', '1800000001-fedcba9876543210'] as const
 const encode = (request: etcdserverpb.InternalRaftRequest) => etcdserverpb.InternalRaftRequestCodec.encode(request)

@@ -8,11 +8,11 @@
 // that has not seen its log from the start takes the name from a peer (server/bootstrap/history-check.ts).
 
 import { createHash } from 'node:crypto'
-import { type HistoryName, type Index, parseHistoryName } from '../../base/index.js'
-import type { Clock, LogEntry, Logger, Random, RecoveredLog } from '../../env/index.js'
-import { MalformedMessage, decodeLogEntryRequest, isLegacyRequest, raftpb } from '../../proto/index.js'
-import { recoveredCommit } from '../state/bootstrap.js'
-import { BOOTSTRAP_TERM } from './blank-log-tracker.js'
+import { type HistoryName, type Index, parseHistoryName } from '../../base/index.ts'
+import type { Clock, LogEntry, Logger, Random, RecoveredLog } from '../../env/index.ts'
+import { MalformedMessage, decodeLogEntryRequest, isLegacyRequest, raftpb } from '../../proto/index.ts'
+import { recoveredCommit } from '../state/bootstrap.ts'
+import { BOOTSTRAP_TERM } from './blank-log-tracker.ts'
 
 export interface HistoryStorage {
   readonly name: HistoryName | undefined

@@ -1,11 +1,11 @@
 import t from 'tap'
-import type { MemberId } from '../../base/index.js'
-import type { Status } from '../../env/index.js'
-import { type MemberRecord, errors } from '../../proto/index.js'
-import type { JoinRequest } from '../api.js'
-import { JoinRequestHandler, joinWaitCode } from './joins.js'
-import { queryStatus, readQueryStatus } from './query-status.js'
-import { OneLeader, STRANGER, TRUSTED, record, urlOf } from '#support/member/cluster.js'
+import type { MemberId } from '../../base/index.ts'
+import type { Status } from '../../env/index.ts'
+import { type MemberRecord, errors } from '../../proto/index.ts'
+import type { JoinRequest } from '../api.ts'
+import { JoinRequestHandler, joinWaitCode } from './joins.ts'
+import { queryStatus, readQueryStatus } from './query-status.ts'
+import { OneLeader, STRANGER, TRUSTED, record, urlOf } from '#support/member/cluster.ts'
 
 /** Asks as the member `id` with the name and URL of member `slot`. */
 const requestOf = (id: bigint, slot: bigint, more: Partial<JoinRequest> = {}): JoinRequest => ({

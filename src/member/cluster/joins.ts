@@ -13,18 +13,18 @@
 // A promotion waits until the learner has been connected for 5 s. The new voter could fail at once, so the others must
 // reach the new quorum without it. Only a second voter is exempt, or a cluster could never grow.
 
-import { type Membership, sharesUrl } from '../../core/apply/index.js'
-import { type MemberId, NO_MEMBER, hexId } from '../../base/index.js'
-import { type Clock, Code, type EventHistory, type Status, type WaitCode } from '../../env/index.js'
-import { type MemberRecord, errors } from '../../proto/index.js'
-import type { JoinRequest, MembersOutcome, PeerCredentials } from '../api.js'
-import type { AbsentMemberTracker } from './absences.js'
-import type { LocalClusterRecords } from './local-cluster-records.js'
-import type { LeaderPlacement } from '../placement/placement.js'
-import { refusedWith } from './leader-calls.js'
-import { type MemberChanges, memberMessage } from './member-changes.js'
-import type { AutoMemberChanges } from './auto-member-changes.js'
-import { describeMembers, whyNotReplace, whyNotVoter } from './reconfig-checks.js'
+import { type Membership, sharesUrl } from '../../core/apply/index.ts'
+import { type MemberId, NO_MEMBER, hexId } from '../../base/index.ts'
+import { type Clock, Code, type EventHistory, type Status, type WaitCode } from '../../env/index.ts'
+import { type MemberRecord, errors } from '../../proto/index.ts'
+import type { JoinRequest, MembersOutcome, PeerCredentials } from '../api.ts'
+import type { AbsentMemberTracker } from './absences.ts'
+import type { LocalClusterRecords } from './local-cluster-records.ts'
+import type { LeaderPlacement } from '../placement/placement.ts'
+import { refusedWith } from './leader-calls.ts'
+import { type MemberChanges, memberMessage } from './member-changes.ts'
+import type { AutoMemberChanges } from './auto-member-changes.ts'
+import { describeMembers, whyNotReplace, whyNotVoter } from './reconfig-checks.ts'
 
 /**
  * Time for which a member must be away before one with the same name but other peer URLs may replace it. It is longer

@@ -1,11 +1,11 @@
 import t from 'tap'
-import type { MemberId } from '../../base/index.js'
-import { errors, quoratepeer } from '../../proto/index.js'
-import { type LeaderResult, LeaderCalls, okLeaderResult, refusedWith } from './leader-calls.js'
-import { queryStatus, readQueryStatus } from './query-status.js'
-import { FakeQueries } from '#support/member.js'
-import { HandClock } from '#support/env.js'
-import { rejects } from '#support/match.js'
+import type { MemberId } from '../../base/index.ts'
+import { errors, quoratepeer } from '../../proto/index.ts'
+import { type LeaderResult, LeaderCalls, okLeaderResult, refusedWith } from './leader-calls.ts'
+import { queryStatus, readQueryStatus } from './query-status.ts'
+import { FakeQueries } from '#support/member.ts'
+import { HandClock } from '#support/env.ts'
+import { rejects } from '#support/match.ts'
 
 const SELF = 1n as MemberId
 const OTHER = 2n as MemberId

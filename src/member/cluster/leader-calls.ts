@@ -1,7 +1,7 @@
 // Calls that only the leader can answer, forwarded by any member until a leader answers or the request times out (etcd
 // server/etcdserver/v3_server.go).
 
-import { type MemberId, NO_MEMBER } from '../../base/index.js'
+import { type MemberId, NO_MEMBER } from '../../base/index.ts'
 import {
   type Clock,
   Code,
@@ -10,10 +10,10 @@ import {
   type QueryMethod,
   type Status,
   type Timer,
-} from '../../env/index.js'
-import { errors, type quoratepeer } from '../../proto/index.js'
-import type { LeaderTracker } from '../consensus/leadership.js'
-import { readQueryStatus } from './query-status.js'
+} from '../../env/index.ts'
+import { errors, type quoratepeer } from '../../proto/index.ts'
+import type { LeaderTracker } from '../consensus/leadership.ts'
+import { readQueryStatus } from './query-status.ts'
 
 /** Pause between two attempts, and between two checks for a leader. */
 const PAUSE_MS = 50

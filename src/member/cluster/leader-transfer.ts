@@ -1,13 +1,13 @@
 // Transfers the leadership to another member, at an operator's request or before this member stops (etcd
 // server/etcdserver/server.go).
 
-import type { Membership } from '../../core/apply/index.js'
-import { type MemberId, NO_MEMBER, formatMs, hexId } from '../../base/index.js'
-import { type Clock, type Logger, type Status, sleep } from '../../env/index.js'
-import { errors } from '../../proto/index.js'
-import type { LeaderTracker } from '../consensus/leadership.js'
-import type { RaftDriver } from '../consensus/raft-driver.js'
-import type { LeaderPlacement } from '../placement/placement.js'
+import type { Membership } from '../../core/apply/index.ts'
+import { type MemberId, NO_MEMBER, formatMs, hexId } from '../../base/index.ts'
+import { type Clock, type Logger, type Status, sleep } from '../../env/index.ts'
+import { errors } from '../../proto/index.ts'
+import type { LeaderTracker } from '../consensus/leadership.ts'
+import type { RaftDriver } from '../consensus/raft-driver.ts'
+import type { LeaderPlacement } from '../placement/placement.ts'
 
 /** Interval at which a transfer checks for the new leader. */
 const CHECK_MS = 20

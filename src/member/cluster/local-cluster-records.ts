@@ -1,9 +1,9 @@
 // The cluster's token, and the reasons why members were removed. The replicated state must equal etcd's and cannot hold
 // them, so the server stores them separately and provides them through `LocalClusterRecords`.
 
-import { type MemberId, areTexts, hexId, isHexId, parseFields } from '../../base/index.js'
-import type { MemberRecord, raftpb } from '../../proto/index.js'
-import { type LogEnd, asLogEnd } from '../state/log-end.js'
+import { type MemberId, areTexts, hexId, isHexId, parseFields } from '../../base/index.ts'
+import type { MemberRecord, raftpb } from '../../proto/index.ts'
+import { type LogEnd, asLogEnd } from '../state/log-end.ts'
 
 /**
  * Says how much of a removed member's log the cluster still has. That member may give up its data and join again only

@@ -1,10 +1,10 @@
 // Membership changes requested by clients: checks and proposes them. Promotions go to the leader, the only member that
 // knows a learner's progress (etcd server/etcdserver/server.go).
 
-import type { AppliedWaits } from '../inflight/applied-waits.js'
-import type { Membership } from '../../core/apply/index.js'
-import { type Index, type MemberId, hexId } from '../../base/index.js'
-import type { Clock, Counter, Logger, Status, Requester } from '../../env/index.js'
+import type { AppliedWaits } from '../inflight/applied-waits.ts'
+import type { Membership } from '../../core/apply/index.ts'
+import { type Index, type MemberId, hexId } from '../../base/index.ts'
+import type { Clock, Counter, Logger, Status, Requester } from '../../env/index.ts'
 import {
   type MemberRecord,
   computeMemberId,
@@ -13,14 +13,14 @@ import {
   etcdserverpb,
   quoratepeer,
   raftpb,
-} from '../../proto/index.js'
-import type { MemberAddOutcome, MembersOutcome } from '../api.js'
-import type { RaftDriver } from '../consensus/raft-driver.js'
-import { confChange } from '../requests.js'
-import type { ConfigProposals } from './config-proposals.js'
-import type { LinkActivity } from '../consensus/connectivity.js'
-import { type LeaderResult, type LeaderCalls, okLeaderResult, refusedWith, decodeLeaderResult } from './leader-calls.js'
-import { type ReconfigCheckInput, mayAdd, mayPromote, mayRemove } from './reconfig-checks.js'
+} from '../../proto/index.ts'
+import type { MemberAddOutcome, MembersOutcome } from '../api.ts'
+import type { RaftDriver } from '../consensus/raft-driver.ts'
+import { confChange } from '../requests.ts'
+import type { ConfigProposals } from './config-proposals.ts'
+import type { LinkActivity } from '../consensus/connectivity.ts'
+import { type LeaderResult, type LeaderCalls, okLeaderResult, refusedWith, decodeLeaderResult } from './leader-calls.ts'
+import { type ReconfigCheckInput, mayAdd, mayPromote, mayRemove } from './reconfig-checks.ts'
 
 const { ConfChangeAddLearnerNode, ConfChangeAddNode, ConfChangeRemoveNode, ConfChangeUpdateNode } =
   raftpb.ConfChangeType

@@ -1,10 +1,10 @@
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { memberId } from '../../base/index.js'
-import { Code, type PeerNetwork, PeerUnavailable, silentLogger } from '../../env/index.js'
-import { errors } from '../../proto/index.js'
-import { PeerQueries } from './peer-queries.js'
-import { queryStatus } from './query-status.js'
+import { matches } from '#support/match.ts'
+import { memberId } from '../../base/index.ts'
+import { Code, type PeerNetwork, PeerUnavailable, silentLogger } from '../../env/index.ts'
+import { errors } from '../../proto/index.ts'
+import { PeerQueries } from './peer-queries.ts'
+import { queryStatus } from './query-status.ts'
 
 const OTHER = memberId(2n)
 

@@ -1,9 +1,9 @@
 // Queries to single members, which log a warning when the member does not answer.
 
-import { type MemberId, hexId } from '../../base/index.js'
-import { Code, type Logger, type PeerNetwork, PeerUnavailable, type Status } from '../../env/index.js'
-import { errors, quoratepeer } from '../../proto/index.js'
-import { readQueryStatus } from './query-status.js'
+import { type MemberId, hexId } from '../../base/index.ts'
+import { Code, type Logger, type PeerNetwork, PeerUnavailable, type Status } from '../../env/index.ts'
+import { errors, quoratepeer } from '../../proto/index.ts'
+import { readQueryStatus } from './query-status.ts'
 
 /** Hash of another member's keys, or its refusal. */
 export type PeerHash =

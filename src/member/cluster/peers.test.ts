@@ -1,9 +1,9 @@
 import t from 'tap'
-import { type MemberId, NO_MEMBER } from '../../base/index.js'
-import type { MemberParts } from '../member-parts.js'
-import { advanceTicks, updatePeerConnections } from './peers.js'
-import { SilentNetwork } from '#support/member.js'
-import { HandClock } from '#support/env.js'
+import { type MemberId, NO_MEMBER } from '../../base/index.ts'
+import type { MemberParts } from '../member-parts.ts'
+import { advanceTicks, updatePeerConnections } from './peers.ts'
+import { SilentNetwork } from '#support/member.ts'
+import { HandClock } from '#support/env.ts'
 
 const id = (n: number): MemberId => BigInt(n) as MemberId
 

@@ -1,9 +1,9 @@
 // Connects a member to its peers, and shortens its first election timeout after a restart.
 
-import type { Membership } from '../../core/apply/index.js'
-import { type MemberId, NO_MEMBER } from '../../base/index.js'
-import type { Clock, PeerEndpoint, PeerNetwork, Timer } from '../../env/index.js'
-import type { OpenedMemberLog } from '../state/bootstrap.js'
+import type { Membership } from '../../core/apply/index.ts'
+import { type MemberId, NO_MEMBER } from '../../base/index.ts'
+import type { Clock, PeerEndpoint, PeerNetwork, Timer } from '../../env/index.ts'
+import type { OpenedMemberLog } from '../state/bootstrap.ts'
 
 const ADVANCE_CHECK_MS = 50
 const ADVANCE_LIMIT_MS = 5000

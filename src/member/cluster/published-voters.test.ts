@@ -1,9 +1,9 @@
 import t from 'tap'
-import { index, memberId, term } from '../../base/index.js'
-import { Membership, RowBuffer } from '../../core/apply/index.js'
-import { etcdserverpb } from '../../proto/index.js'
-import { publishRequest } from '../requests.js'
-import { PublishedVoters } from './published-voters.js'
+import { index, memberId, term } from '../../base/index.ts'
+import { Membership, RowBuffer } from '../../core/apply/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
+import { publishRequest } from '../requests.ts'
+import { PublishedVoters } from './published-voters.ts'
 
 const [FIRST, SECOND] = [memberId(1n), memberId(2n)]
 const URLS = ['http://m1:2379']

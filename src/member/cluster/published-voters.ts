@@ -1,12 +1,12 @@
 // Finds the voters that have already served. If one returns with an empty log, it has forgotten its votes and
 // acknowledgements, and must not keep its ID (docs/internals/membership.md).
 
-import type { MemberId } from '../../base/index.js'
-import type { Membership } from '../../core/apply/index.js'
-import type { RawNode } from '../../core/raft/index.js'
-import type { LogEntry } from '../../env/index.js'
-import { MalformedMessage, type MemberRecord, raftpb } from '../../proto/index.js'
-import { membersAt } from '../state/force-new-cluster.js'
+import type { MemberId } from '../../base/index.ts'
+import type { Membership } from '../../core/apply/index.ts'
+import type { RawNode } from '../../core/raft/index.ts'
+import type { LogEntry } from '../../env/index.ts'
+import { MalformedMessage, type MemberRecord, raftpb } from '../../proto/index.ts'
+import { membersAt } from '../state/force-new-cluster.ts'
 
 type Node = Pick<RawNode, 'applied'> & Partial<Pick<RawNode, 'witnessStatus'>>
 

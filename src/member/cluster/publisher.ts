@@ -1,13 +1,13 @@
 // Publishes the member's name and client URLs through the log on every start (etcd server/etcdserver/server.go).
 
-import { type ClusterId, type MemberId, formatMs, hexId, untilAborted } from '../../base/index.js'
-import type { Membership } from '../../core/apply/index.js'
-import { type Clock, type Logger, type Status, pause } from '../../env/index.js'
-import { errors } from '../../proto/index.js'
-import type { Proposer } from '../inflight/proposer.js'
-import { publishRequest } from '../requests.js'
-import type { BlankLogTracker } from './blank-log-tracker.js'
-import type { History } from './history.js'
+import { type ClusterId, type MemberId, formatMs, hexId, untilAborted } from '../../base/index.ts'
+import type { Membership } from '../../core/apply/index.ts'
+import { type Clock, type Logger, type Status, pause } from '../../env/index.ts'
+import { errors } from '../../proto/index.ts'
+import type { Proposer } from '../inflight/proposer.ts'
+import { publishRequest } from '../requests.ts'
+import type { BlankLogTracker } from './blank-log-tracker.ts'
+import type { History } from './history.ts'
 
 export interface AttributePublisherOptions {
   readonly self: MemberId

@@ -1,7 +1,7 @@
 // Converts statuses to and from the outcome of a peer query (`QueryStatus`).
 
-import type { Status } from '../../env/index.js'
-import { errors, quoratepeer } from '../../proto/index.js'
+import type { Status } from '../../env/index.ts'
+import { errors, quoratepeer } from '../../proto/index.ts'
 
 const { QueryCode, QueryStatus } = quoratepeer
 

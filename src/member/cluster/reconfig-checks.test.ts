@@ -1,11 +1,11 @@
 import t from 'tap'
-import { Membership, RowBuffer } from '../../core/apply/index.js'
-import { type MemberId, NO_MEMBER } from '../../base/index.js'
-import { silentLogger } from '../../env/index.js'
-import { type MemberRecord, errors } from '../../proto/index.js'
-import { longestConnectedFirst } from '../consensus/connectivity.js'
-import { mayAdd, mayPromote, mayRemove } from './reconfig-checks.js'
-import { timeoutCause } from '../inflight/timeout-cause.js'
+import { Membership, RowBuffer } from '../../core/apply/index.ts'
+import { type MemberId, NO_MEMBER } from '../../base/index.ts'
+import { silentLogger } from '../../env/index.ts'
+import { type MemberRecord, errors } from '../../proto/index.ts'
+import { longestConnectedFirst } from '../consensus/connectivity.ts'
+import { mayAdd, mayPromote, mayRemove } from './reconfig-checks.ts'
+import { timeoutCause } from '../inflight/timeout-cause.ts'
 
 const SELF = 1n as MemberId
 const NOW = 100_000

@@ -1,11 +1,11 @@
 // Checks of --strict-reconfig-check, made before a membership change is proposed, so that no single change costs the
 // cluster its quorum (etcd server/etcdserver/server.go). Connections are those of the member that received the call.
 
-import type { Membership } from '../../core/apply/index.js'
-import { type MemberId, hexId } from '../../base/index.js'
-import type { Logger, Status } from '../../env/index.js'
-import { type MemberRecord, errors } from '../../proto/index.js'
-import { type LinkActivity, countConnectedSince, quorumOf } from '../consensus/connectivity.js'
+import type { Membership } from '../../core/apply/index.ts'
+import { type MemberId, hexId } from '../../base/index.ts'
+import type { Logger, Status } from '../../env/index.ts'
+import { type MemberRecord, errors } from '../../proto/index.ts'
+import { type LinkActivity, countConnectedSince, quorumOf } from '../consensus/connectivity.ts'
 
 /** Minimum age of a healthy connection. */
 const HEALTH_INTERVAL_MS = 5000

@@ -1,7 +1,7 @@
 // Stops a member that was removed from its cluster, so that no client reads its outdated data (etcd
 // server/etcdserver/server.go).
 
-import type { Clock, Logger, Timer } from '../../env/index.js'
+import type { Clock, Logger, Timer } from '../../env/index.ts'
 
 /** Time for which a member continues after applying its own removal, so that the others learn of the commit. */
 const DELAY_MS = 1000

@@ -1,9 +1,9 @@
 import t from 'tap'
-import { matches } from '#support/match.js'
-import type { MemberId } from '../../base/index.js'
-import { type MemberRecord, errors } from '../../proto/index.js'
-import { MemberReplacements } from './replacements.js'
-import { OneLeader, STRANGER, TRUSTED, record, urlOf } from '#support/member/cluster.js'
+import { matches } from '#support/match.ts'
+import type { MemberId } from '../../base/index.ts'
+import { type MemberRecord, errors } from '../../proto/index.ts'
+import { MemberReplacements } from './replacements.ts'
+import { OneLeader, STRANGER, TRUSTED, record, urlOf } from '#support/member/cluster.ts'
 
 const NEW = 30n as MemberId
 const OLD = 3n as MemberId

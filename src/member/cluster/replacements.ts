@@ -10,16 +10,16 @@
 // Rejected: keeping the old id without a vote until the member has caught up. An earlier vote, in a term that no other
 // member knows yet, would still count. Adding the new member first fails because its peer URLs are taken.
 
-import type { Membership } from '../../core/apply/index.js'
-import { type MemberId, hexId } from '../../base/index.js'
-import type { Logger, Status } from '../../env/index.js'
-import { type MemberRecord, errors } from '../../proto/index.js'
-import type { MemberReplacement, PeerCredentials } from '../api.js'
-import { type LinkActivity, countConnectedSince, quorumOf } from '../consensus/connectivity.js'
-import type { EtcdMembers } from './etcd-members.js'
-import type { AutoMemberChanges } from './auto-member-changes.js'
-import type { PeerQueries } from './peer-queries.js'
-import { mayReplace } from './reconfig-checks.js'
+import type { Membership } from '../../core/apply/index.ts'
+import { type MemberId, hexId } from '../../base/index.ts'
+import type { Logger, Status } from '../../env/index.ts'
+import { type MemberRecord, errors } from '../../proto/index.ts'
+import type { MemberReplacement, PeerCredentials } from '../api.ts'
+import { type LinkActivity, countConnectedSince, quorumOf } from '../consensus/connectivity.ts'
+import type { EtcdMembers } from './etcd-members.ts'
+import type { AutoMemberChanges } from './auto-member-changes.ts'
+import type { PeerQueries } from './peer-queries.ts'
+import { mayReplace } from './reconfig-checks.ts'
 
 export interface MemberReplacementsParts {
   readonly self: MemberId

@@ -1,8 +1,8 @@
 // Stops one of two voters so that the other serves on without a pause.
 
-import { type Clock, sleep } from '../../env/index.js'
-import type { LinkActivity } from '../consensus/connectivity.js'
-import type { RaftDriver } from '../consensus/raft-driver.js'
+import { type Clock, sleep } from '../../env/index.ts'
+import type { LinkActivity } from '../consensus/connectivity.ts'
+import type { RaftDriver } from '../consensus/raft-driver.ts'
 
 const CHECK_MS = 20
 /** Time for which a leader waits for its partner to catch up, and for the release. Without that, the partner cannot serve. */

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { type VersionDecision, decideVersion, parseTargetVersion } from './version-rules.js'
+import { type VersionDecision, decideVersion, parseTargetVersion } from './version-rules.ts'
 
 t.test('a target has two or three numbers, of which only major and minor count', async (t) => {
   const rows = [

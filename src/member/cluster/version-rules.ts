@@ -1,6 +1,6 @@
 // Decides the next cluster version (etcd server/etcdserver/version).
 
-import { isLowerVersion, minorOf, parseVersion, versionAbove } from '../../base/index.js'
+import { isLowerVersion, minorOf, parseVersion, versionAbove } from '../../base/index.ts'
 
 /** Grammar of Go's semver. Pre-release and build metadata are ignored. */
 const FULL_VERSION = /^(\d+)\.(\d+)\.(\d+)(?:-(?:[\w-]+(?:\.[\w-]+)*)?)?(?:\+(?:[\w-]+(?:\.[\w-]+)*)?)?$/

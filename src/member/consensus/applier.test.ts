@@ -1,8 +1,8 @@
 import t from 'tap'
-import { index } from '../../base/index.js'
-import { messageOf, raftpb } from '../../proto/index.js'
-import { Applier } from './applier.js'
-import { HandClock } from '#support/env.js'
+import { index } from '../../base/index.ts'
+import { messageOf, raftpb } from '../../proto/index.ts'
+import { Applier } from './applier.ts'
+import { HandClock } from '#support/env.ts'
 
 t.test('entries after one that was applied in steps wait for the store, and results do not', async (t) => {
   const clock = new HandClock()

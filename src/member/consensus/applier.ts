@@ -14,11 +14,11 @@
 // Applied changes stay in memory until the backend has written them. While they exceed their limit, applying pauses
 // between two entries (`waitForStore`), so that a slow disk cannot exhaust the memory.
 
-import type { StateMachine } from '../../core/apply/index.js'
-import { RingQueue } from '../../base/index.js'
-import { type Clock, type TaskQueue, schedulerOf } from '../../env/index.js'
-import { type Steps, awaitSteps } from '../../core/mvcc/index.js'
-import type { raftpb } from '../../proto/index.js'
+import type { StateMachine } from '../../core/apply/index.ts'
+import { RingQueue } from '../../base/index.ts'
+import { type Clock, type TaskQueue, schedulerOf } from '../../env/index.ts'
+import { type Steps, awaitSteps } from '../../core/mvcc/index.ts'
+import type { raftpb } from '../../proto/index.ts'
 
 export interface ApplierListener {
   /** Returns a promise to wait for if too many applied changes are not in the backend yet. It never rejects. */

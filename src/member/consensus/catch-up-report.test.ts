@@ -1,6 +1,6 @@
 import t from 'tap'
-import { containing } from '#support/match.js'
-import { CatchUpReport, type CatchUpReportParts } from './catch-up-report.js'
+import { containing } from '#support/match.ts'
+import { CatchUpReport, type CatchUpReportParts } from './catch-up-report.ts'
 
 for (const [role, subject] of Object.entries({
   follower: 'catch up with the leader: it',

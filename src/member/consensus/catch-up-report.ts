@@ -1,11 +1,11 @@
 // Tells operators how far a member lags, and how long it will take to catch up: in the log and in `quorate status`. The
 // leader reports this as well as the lagging member, since a member that is joining serves no requests yet.
 
-import { type Index, type MemberId, NO_INDEX, formatMs, hexId, humanBytes } from '../../base/index.js'
-import type { Membership } from '../../core/apply/index.js'
-import type { EventHistory, PeerNetwork } from '../../env/index.js'
-import type { CatchUp } from './catch-up.js'
-import type { RaftDriver } from './raft-driver.js'
+import { type Index, type MemberId, NO_INDEX, formatMs, hexId, humanBytes } from '../../base/index.ts'
+import type { Membership } from '../../core/apply/index.ts'
+import type { EventHistory, PeerNetwork } from '../../env/index.ts'
+import type { CatchUp } from './catch-up.ts'
+import type { RaftDriver } from './raft-driver.ts'
 
 /** Interval of the reports. A member lags when it lacks an entry that was committed this long ago. */
 const PERIOD_MS = 5000

@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises'
 import t from 'tap'
-import { raftpb } from '../../proto/index.js'
-import { CatchUp, type CatchUpOptions } from './catch-up.js'
+import { raftpb } from '../../proto/index.ts'
+import { CatchUp, type CatchUpOptions } from './catch-up.ts'
 
 const { MsgApp, MsgHeartbeat } = raftpb.MessageType
 

@@ -6,12 +6,12 @@
 //
 // A follower that lags only for a moment is not in a replay: its alarm must still stop the writers in time.
 
-import type { Membership } from '../../core/apply/index.js'
-import type { Store } from '../../core/mvcc/index.js'
-import type { RawNode } from '../../core/raft/index.js'
-import type { Clock, Logger } from '../../env/index.js'
-import { raftpb } from '../../proto/index.js'
-import type { SpaceGuard } from '../space-guard.js'
+import type { Membership } from '../../core/apply/index.ts'
+import type { Store } from '../../core/mvcc/index.ts'
+import type { RawNode } from '../../core/raft/index.ts'
+import type { Clock, Logger } from '../../env/index.ts'
+import { raftpb } from '../../proto/index.ts'
+import type { SpaceGuard } from '../space-guard.ts'
 
 /** Fraction of the quota from which the store is defragmented after a replay that included a compaction. */
 const FULL_FROM = 0.9

@@ -1,8 +1,8 @@
 // Measures the time from appending an entry until it is committed and ready to apply, for one sample entry at a time.
 // On the leader this is the delay that every write sees: it includes the disks, event loops and links of a quorum.
 
-import type { Index } from '../../base/index.js'
-import type { Clock } from '../../env/index.js'
+import type { Index } from '../../base/index.ts'
+import type { Clock } from '../../env/index.ts'
 
 /** Approximate number of recent samples in the moving average `usualMs`. */
 const USUAL_SAMPLES = 128

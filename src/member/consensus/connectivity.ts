@@ -1,8 +1,8 @@
 // Time for which this member has been connected to others, as health checks and timeouts use it (etcd
 // server/etcdserver/util.go).
 
-import type { MemberId } from '../../base/index.js'
-import type { PeerNetwork } from '../../env/index.js'
+import type { MemberId } from '../../base/index.ts'
+import type { PeerNetwork } from '../../env/index.ts'
 
 /** Part of the peer network that knows since when each link is up. */
 export type LinkActivity = Pick<PeerNetwork<never>, 'activeSinceMs'>

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { DISK_TICK_MS, DiskWatch } from './disk-watch.js'
+import { DISK_TICK_MS, DiskWatch } from './disk-watch.ts'
 
 function setUp() {
   const node = { role: 'follower', stable: 1, committed: 1 }

@@ -6,10 +6,10 @@
 //
 // Time is counted in ticks, so a pause of the process is not blamed on the disk.
 
-import { RingQueue, assertAscending } from '../../base/index.js'
-import type { RawNode } from '../../core/raft/index.js'
-import type { Gauge, Logger, Metrics } from '../../env/index.js'
-import type { BackendCommitter } from '../state/backend-committer.js'
+import { RingQueue, assertAscending } from '../../base/index.ts'
+import type { RawNode } from '../../core/raft/index.ts'
+import type { Gauge, Logger, Metrics } from '../../env/index.ts'
+import type { BackendCommitter } from '../state/backend-committer.ts'
 
 export const DISK_TICK_MS = 100
 /** Time for which a member's disk may keep it behind the cluster before it counts as unable to serve. */

@@ -1,7 +1,7 @@
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { etcdserverpb, messageOf, raftpb } from '../../proto/index.js'
-import { FollowerPace, type FollowerPaceOptions } from './follower-pace.js'
+import { matches } from '#support/match.ts'
+import { etcdserverpb, messageOf, raftpb } from '../../proto/index.ts'
+import { FollowerPace, type FollowerPaceOptions } from './follower-pace.ts'
 
 /** An entry with its overhead. It counts seven times against the headroom, and four times against the reserve. */
 const ENTRY = 10_000

@@ -8,12 +8,12 @@
 //    This may use half of the disk reserve, since later entries may delete data.
 // 3. Beyond that, the remaining entries only if all of them fit. Otherwise the member stays behind and reports why.
 
-import { RingQueue, index as toIndex } from '../../base/index.js'
-import type { RawNode } from '../../core/raft/index.js'
-import { DISK_USES, type DiskUse, type EventHistory } from '../../env/index.js'
-import { MalformedMessage, decodeLogEntryRequest, raftpb } from '../../proto/index.js'
-import { type SpaceGuard, diskBytesOf } from '../space-guard.js'
-import type { CatchUp } from './catch-up.js'
+import { RingQueue, index as toIndex } from '../../base/index.ts'
+import type { RawNode } from '../../core/raft/index.ts'
+import { DISK_USES, type DiskUse, type EventHistory } from '../../env/index.ts'
+import { MalformedMessage, decodeLogEntryRequest, raftpb } from '../../proto/index.ts'
+import { type SpaceGuard, diskBytesOf } from '../space-guard.ts'
+import type { CatchUp } from './catch-up.ts'
 
 /** Approximate size of an entry without its data. */
 const ENTRY_BYTES = 100

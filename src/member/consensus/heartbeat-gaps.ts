@@ -1,8 +1,8 @@
 // Detects heartbeats that a leader sends late, a sign of an overloaded process or disk (etcd server/etcdserver/raft.go
 // and pkg/contention).
 
-import type { MemberId } from '../../base/index.js'
-import type { Clock, Counter } from '../../env/index.js'
+import type { MemberId } from '../../base/index.ts'
+import type { Clock, Counter } from '../../env/index.ts'
 
 /** A heartbeat is late if it follows the last one to the same member by more than this many heartbeat intervals. */
 const LATE_INTERVALS = 2

@@ -1,7 +1,7 @@
 import t from 'tap'
-import { index } from '../../base/index.js'
-import { messageOf, raftpb } from '../../proto/index.js'
-import { LeaderPace, type LeaderPaceOptions } from './leader-pace.js'
+import { index } from '../../base/index.ts'
+import { messageOf, raftpb } from '../../proto/index.ts'
+import { LeaderPace, type LeaderPaceOptions } from './leader-pace.ts'
 
 t.test('held proposals and unapplied entries share one limit', async (t) => {
   const node = { role: 'leader', uncommittedBytes: 65_000, stable: index(1), committed: index(1), applied: index(1) }

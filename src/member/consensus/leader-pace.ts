@@ -10,10 +10,10 @@
 // One entry at a time, the _sample_, is timed until it is durable here. In each tick it waits either for the quorum, or
 // for this disk alone. Only the second kind counts against the leader, so it keeps leading if all disks are slow.
 
-import { type Index, NO_INDEX, assertAscending } from '../../base/index.js'
-import type { RawNode } from '../../core/raft/index.js'
-import type { raftpb } from '../../proto/index.js'
-import { DISK_BEHIND_MS, DISK_STALLED_MS } from './disk-watch.js'
+import { type Index, NO_INDEX, assertAscending } from '../../base/index.ts'
+import type { RawNode } from '../../core/raft/index.ts'
+import type { raftpb } from '../../proto/index.ts'
+import { DISK_BEHIND_MS, DISK_STALLED_MS } from './disk-watch.ts'
 
 /**
  * Proposals wait if more bytes than this are being written to the log, and the followers have committed ahead of it.

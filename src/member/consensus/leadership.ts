@@ -1,10 +1,10 @@
 // Leadership as this member knows it: the leader, the time of its own election, and whether it can still trust that it
 // leads.
 
-import { type MemberId, NO_MEMBER } from '../../base/index.js'
-import type { Clock } from '../../env/index.js'
-import { errors } from '../../proto/index.js'
-import type { ReadWaiter } from '../api.js'
+import { type MemberId, NO_MEMBER } from '../../base/index.ts'
+import type { Clock } from '../../env/index.ts'
+import { errors } from '../../proto/index.ts'
+import type { ReadWaiter } from '../api.ts'
 
 /** A gap of more than this many ticks means that the process has paused. A leader must then confirm that it leads. */
 const LATE_TICKS = 3

@@ -1,7 +1,7 @@
 import t from 'tap'
-import { index } from '../../base/index.js'
-import { raftpb } from '../../proto/index.js'
-import { LogRetention } from './log-retention.js'
+import { index } from '../../base/index.ts'
+import { raftpb } from '../../proto/index.ts'
+import { LogRetention } from './log-retention.ts'
 
 function retentionOf(count: number, bytesMax = 1e9): LogRetention {
   const retention = new LogRetention({ entriesMax: Infinity, bytesMax, after: index(0) })

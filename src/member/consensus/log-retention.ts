@@ -5,9 +5,9 @@
 // beyond `ENTRIES_MIN` stay only until the leader has sent them. That matters for read replicas, whose appends it
 // delays.
 
-import { type Index, NO_INDEX, RingQueue, index as toIndex } from '../../base/index.js'
-import type { LogEntry } from '../../env/index.js'
-import { isLegacyRequest } from '../../proto/index.js'
+import { type Index, NO_INDEX, RingQueue, index as toIndex } from '../../base/index.ts'
+import type { LogEntry } from '../../env/index.ts'
+import { isLegacyRequest } from '../../proto/index.ts'
 
 /**
  * Approximate number of entries dropped at once, since dropping moves all remaining ones. `entriesMax` may lower it.

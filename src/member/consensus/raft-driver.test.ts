@@ -1,13 +1,13 @@
 import t from 'tap'
-import { type MemberId, NO_INDEX, NO_TERM, index, term } from '../../base/index.js'
-import { raftpb } from '../../proto/index.js'
-import { DEFAULT_LIMITS, RawNode } from '../../core/raft/index.js'
-import type { DiskWatch } from './disk-watch.js'
-import { HeartbeatGaps } from './heartbeat-gaps.js'
-import type { LeaderPace } from './leader-pace.js'
-import { RaftDriver } from './raft-driver.js'
-import { LogLines, MemoryLog, SilentNetwork } from '#support/member.js'
-import { HandClock } from '#support/env.js'
+import { type MemberId, NO_INDEX, NO_TERM, index, term } from '../../base/index.ts'
+import { raftpb } from '../../proto/index.ts'
+import { DEFAULT_LIMITS, RawNode } from '../../core/raft/index.ts'
+import type { DiskWatch } from './disk-watch.ts'
+import { HeartbeatGaps } from './heartbeat-gaps.ts'
+import type { LeaderPace } from './leader-pace.ts'
+import { RaftDriver } from './raft-driver.ts'
+import { LogLines, MemoryLog, SilentNetwork } from '#support/member.ts'
+import { HandClock } from '#support/env.ts'
 
 const SELF = 1n as MemberId
 const LEADER = 2n as MemberId

@@ -19,7 +19,7 @@
 // (`#store`). The leader of two voters saves the commit of a configuration change before it sends more, and a member
 // erases its ticket for the witness before it stores a change of voters (both `#held`).
 
-import { type Index, type MemberId, type Term, asError, invariant, NO_TERM } from '../../base/index.js'
+import { type Index, type MemberId, type Term, asError, invariant, NO_TERM } from '../../base/index.ts'
 import {
   type Clock,
   type LogEntry,
@@ -32,14 +32,14 @@ import {
   type Scheduler,
   type TaskQueue,
   schedulerOf,
-} from '../../env/index.js'
-import { raftpb, errors } from '../../proto/index.js'
-import type { ProposalAcceptance, AppendJob, EntryRead, RawNode, Ready, WitnessRequest } from '../../core/raft/index.js'
-import type { WitnessRequests } from '../witness/requests.js'
-import { CommitTimes } from './commit-times.js'
-import type { DiskWatch } from './disk-watch.js'
-import type { HeartbeatGaps } from './heartbeat-gaps.js'
-import type { LeaderPace } from './leader-pace.js'
+} from '../../env/index.ts'
+import { raftpb, errors } from '../../proto/index.ts'
+import type { ProposalAcceptance, AppendJob, EntryRead, RawNode, Ready, WitnessRequest } from '../../core/raft/index.ts'
+import type { WitnessRequests } from '../witness/requests.ts'
+import { CommitTimes } from './commit-times.ts'
+import type { DiskWatch } from './disk-watch.ts'
+import type { HeartbeatGaps } from './heartbeat-gaps.ts'
+import type { LeaderPace } from './leader-pace.ts'
 
 export interface RaftObserver {
   /** Called when the write of `entries` to the log starts. */

@@ -1,12 +1,12 @@
 // Creates the Raft node and its `LogRetention` from the log and the backend that a start has recovered.
 
-import { type AppliedPoint, type Membership, confStateOf } from '../../core/apply/index.js'
-import { EARLIER_HISTORY, type HistoryName, NO_INDEX, NO_TERM } from '../../base/index.js'
-import type { Random, WitnessStore } from '../../env/index.js'
-import { DEFAULT_LIMITS, RawNode, type RaftConfig } from '../../core/raft/index.js'
-import { type OpenedMemberLog, recoveredCommit } from '../state/bootstrap.js'
-import { type TicketStorage, decodeTicket } from '../witness/ticket.js'
-import { LogRetention } from './log-retention.js'
+import { type AppliedPoint, type Membership, confStateOf } from '../../core/apply/index.ts'
+import { EARLIER_HISTORY, type HistoryName, NO_INDEX, NO_TERM } from '../../base/index.ts'
+import type { Random, WitnessStore } from '../../env/index.ts'
+import { DEFAULT_LIMITS, RawNode, type RaftConfig } from '../../core/raft/index.ts'
+import { type OpenedMemberLog, recoveredCommit } from '../state/bootstrap.ts'
+import { type TicketStorage, decodeTicket } from '../witness/ticket.ts'
+import { LogRetention } from './log-retention.ts'
 
 /** Bytes of entries per apply turn: about 200 small writes, a few milliseconds. */
 const APPLY_TURN_BYTES = 64 * 1024

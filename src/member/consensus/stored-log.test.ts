@@ -1,7 +1,7 @@
 import t from 'tap'
-import { HandClock } from '#support/env.js'
-import { index, memberId } from '../../base/index.js'
-import { StoredLog, type StoredLogOptions } from './stored-log.js'
+import { HandClock } from '#support/env.ts'
+import { index, memberId } from '../../base/index.ts'
+import { StoredLog, type StoredLogOptions } from './stored-log.ts'
 
 /** Member 1, which follows. */
 function setUp() {

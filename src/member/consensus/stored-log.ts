@@ -1,11 +1,11 @@
 // The log on the disk as a source for members that lag (docs/internals/snapshots-and-import.md). Decides who gets
 // entries instead of a snapshot, reads them, and keeps the segments that a member may still need.
 
-import { type Index, type MemberId, NO_INDEX, RingQueue, hexId, index as toIndex } from '../../base/index.js'
-import type { Membership } from '../../core/apply/index.js'
-import type { EntryRead, EntrySource } from '../../core/raft/index.js'
-import type { Clock, LogStorage, Logger, PeerNetwork } from '../../env/index.js'
-import type { RaftDriver } from './raft-driver.js'
+import { type Index, type MemberId, NO_INDEX, RingQueue, hexId, index as toIndex } from '../../base/index.ts'
+import type { Membership } from '../../core/apply/index.ts'
+import type { EntryRead, EntrySource } from '../../core/raft/index.ts'
+import type { Clock, LogStorage, Logger, PeerNetwork } from '../../env/index.ts'
+import type { RaftDriver } from './raft-driver.ts'
 
 /** Up to this many bytes of log are sent even if a snapshot would be smaller, since installing one has a fixed cost. */
 const CHEAP_BYTES = 16 * 1024 * 1024

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { HandClock } from '#support/env.js'
-import { TickSource } from './tick-source.js'
+import { HandClock } from '#support/env.ts'
+import { TickSource } from './tick-source.ts'
 
 const ticking = (): { clock: HandClock; source: TickSource; ticks: number[] } => {
   const clock = new HandClock()

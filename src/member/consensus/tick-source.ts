@@ -1,7 +1,7 @@
 // Ticks of consensus from the monotonic clock, one per heartbeat interval. After a pause of the process there is no
 // burst of ticks, which would start an election before the heartbeats waiting in the sockets are read.
 
-import type { Clock, Timer } from '../../env/index.js'
+import type { Clock, Timer } from '../../env/index.ts'
 
 /** Maximum of ticks per timer callback; further missed ticks are skipped. */
 const CATCH_UP_MAX = 2

@@ -1,9 +1,9 @@
 import t from 'tap'
-import { index } from '../../base/index.js'
-import { errors } from '../../proto/index.js'
-import { Told } from '#support/member.js'
-import { HandClock } from '#support/env.js'
-import { AppliedWaits } from './applied-waits.js'
+import { index } from '../../base/index.ts'
+import { errors } from '../../proto/index.ts'
+import { Told } from '#support/member.ts'
+import { HandClock } from '#support/env.ts'
+import { AppliedWaits } from './applied-waits.ts'
 
 t.test('a wait ends when everything committed before it is applied, or after a second', async (t) => {
   const clock = new HandClock()

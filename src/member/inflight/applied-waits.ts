@@ -1,11 +1,11 @@
 // Lets a call wait, for up to a second, until this member has applied all entries that it knows to be committed.
 
-import type { StateMachine } from '../../core/apply/index.js'
-import { type Index, RingQueue } from '../../base/index.js'
-import type { Clock } from '../../env/index.js'
-import { errors } from '../../proto/index.js'
-import type { ReadWaiter } from '../api.js'
-import type { RaftDriver } from '../consensus/raft-driver.js'
+import type { StateMachine } from '../../core/apply/index.ts'
+import { type Index, RingQueue } from '../../base/index.ts'
+import type { Clock } from '../../env/index.ts'
+import { errors } from '../../proto/index.ts'
+import type { ReadWaiter } from '../api.ts'
+import type { RaftDriver } from '../consensus/raft-driver.ts'
 
 /** The time limit of etcd's lease calls. */
 const LIMIT_MS = 1000

@@ -7,8 +7,8 @@
 // Rejected: waiting for the local commit index (applied-waits.ts), which a follower often learns after the client has
 // its response; and waiting for the revision itself, which makes every read of a wrong revision take the whole limit.
 
-import type { Clock, Timer } from '../../env/index.js'
-import type { ReadWaiter } from '../api.js'
+import type { Clock, Timer } from '../../env/index.ts'
+import type { ReadWaiter } from '../api.ts'
 
 /**
  * Limit of the wait. It is below the 400 ms after which the Node.js client suspects a member of being unresponsive

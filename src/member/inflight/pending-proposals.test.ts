@@ -1,9 +1,9 @@
 import t from 'tap'
-import { NO_TERM, term } from '../../base/index.js'
-import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
-import { errors } from '../../proto/index.js'
-import { PendingProposals } from './pending-proposals.js'
-import { Told } from '#support/member.js'
+import { NO_TERM, term } from '../../base/index.ts'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.ts'
+import { errors } from '../../proto/index.ts'
+import { PendingProposals } from './pending-proposals.ts'
+import { Told } from '#support/member.ts'
 
 const OUTCOME = { response: undefined, status: undefined, swept: undefined }
 const data = (text: string) => Buffer.from(text)

@@ -23,20 +23,20 @@
 // Rejected: to stop counting a proposal when its caller leaves, or after some time. Under overload both happen to every
 // proposal, so the limit would have no effect.
 
-import type { KindDurations } from './request-durations.js'
-import { type ApplyOutcome, refusedOutcome } from '../../core/apply/index.js'
-import { NO_TERM, RingQueue, type Term, invariant } from '../../base/index.js'
-import type { Status, Requester } from '../../env/index.js'
-import { errors } from '../../proto/index.js'
-import type { ProposalWaiter } from '../api.js'
+import type { KindDurations } from './request-durations.ts'
+import { type ApplyOutcome, refusedOutcome } from '../../core/apply/index.ts'
+import { NO_TERM, RingQueue, type Term, invariant } from '../../base/index.ts'
+import type { Status, Requester } from '../../env/index.ts'
+import { errors } from '../../proto/index.ts'
+import type { ProposalWaiter } from '../api.ts'
 import {
   type FirstProposalStage,
   NEXT_PROPOSAL_STAGES,
   PendingProposal,
   type ProposalStage,
   dropCompleted,
-} from './pending.js'
-import { type CountAndBytes, WaitingWrites } from './waiting-writes.js'
+} from './pending.ts'
+import { type CountAndBytes, WaitingWrites } from './waiting-writes.ts'
 
 /** Proposals up to `SMALL_BYTES` count as small. Larger ones must leave `SMALL_PART` of `bytesMax` free for them. */
 const SMALL_BYTES = 64 * 1024

@@ -1,8 +1,8 @@
 // The record of a proposal without a result, and its stages. pending-proposals.ts explains them.
 
-import { NO_TERM, type RingQueue, type Term } from '../../base/index.js'
-import type { ProposalWaiter } from '../api.js'
-import type { KindDurations } from './request-durations.js'
+import { NO_TERM, type RingQueue, type Term } from '../../base/index.ts'
+import type { ProposalWaiter } from '../api.ts'
+import type { KindDurations } from './request-durations.ts'
 
 /**
  * First stage of a proposal. `unsent`: it goes to Raft with the next batch. `held`: it adds data, and waits for the

@@ -1,17 +1,17 @@
 // Random runs of a proposer through all stages. Its memory is small, so that a few writes fill the places in flight.
 import assert from 'node:assert/strict'
 import t from 'tap'
-import { type MemberId, NO_MEMBER, NO_TERM, RingQueue, type Term } from '../../base/index.js'
-import { MEMBER, type Status, noMetrics } from '../../env/index.js'
-import { type SeededRandom, forSeeds, hasFixedSeeds, seedsToRun } from '#support/base.js'
-import { HandClock } from '#support/env.js'
-import { Told } from '#support/member.js'
-import { errors, etcdserverpb, messageOf } from '../../proto/index.js'
-import { PendingProposals } from './pending-proposals.js'
-import { Proposer, type ProposerOptions } from './proposer.js'
-import { RequestDurations } from './request-durations.js'
-import { RequestIds } from './request-ids.js'
-import type { CountAndBytes } from './waiting-writes.js'
+import { type MemberId, NO_MEMBER, NO_TERM, RingQueue, type Term } from '../../base/index.ts'
+import { MEMBER, type Status, noMetrics } from '../../env/index.ts'
+import { type SeededRandom, forSeeds, hasFixedSeeds, seedsToRun } from '#support/base.ts'
+import { HandClock } from '#support/env.ts'
+import { Told } from '#support/member.ts'
+import { errors, etcdserverpb, messageOf } from '../../proto/index.ts'
+import { PendingProposals } from './pending-proposals.ts'
+import { Proposer, type ProposerOptions } from './proposer.ts'
+import { RequestDurations } from './request-durations.ts'
+import { RequestIds } from './request-ids.ts'
+import type { CountAndBytes } from './waiting-writes.ts'
 
 const { InternalRaftRequest, InternalRaftRequestCodec, RequestOp, TxnRequest } = etcdserverpb
 const { DeleteRangeRequest, LeaseGrantRequest, LeaseRevokeRequest, PutRequest } = etcdserverpb

@@ -1,11 +1,11 @@
 import t from 'tap'
-import { type LeaseId, type MemberId, type Term } from '../../base/index.js'
-import { MEMBER, noMetrics } from '../../env/index.js'
-import { HandClock } from '#support/env.js'
-import { errors, etcdserverpb, messageOf } from '../../proto/index.js'
-import { Proposer } from './proposer.js'
-import { RequestDurations } from './request-durations.js'
-import { RequestIds } from './request-ids.js'
+import { type LeaseId, type MemberId, type Term } from '../../base/index.ts'
+import { MEMBER, noMetrics } from '../../env/index.ts'
+import { HandClock } from '#support/env.ts'
+import { errors, etcdserverpb, messageOf } from '../../proto/index.ts'
+import { Proposer } from './proposer.ts'
+import { RequestDurations } from './request-durations.ts'
+import { RequestIds } from './request-ids.ts'
 
 const { InternalRaftRequest, InternalRaftRequestCodec } = etcdserverpb
 type Request = etcdserverpb.InternalRaftRequest

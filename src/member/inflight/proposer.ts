@@ -23,9 +23,9 @@
 //
 // pending-proposals.ts has the stages of a proposal, and the guarantees about their order.
 
-import type { ApplyOutcome } from '../../core/apply/index.js'
-import { type AuthStore, ROOT } from '../../core/auth/index.js'
-import { NO_MEMBER, type Term, assertAscending } from '../../base/index.js'
+import type { ApplyOutcome } from '../../core/apply/index.ts'
+import { type AuthStore, ROOT } from '../../core/auth/index.ts'
+import { NO_MEMBER, type Term, assertAscending } from '../../base/index.ts'
 import {
   type MemoryAllowance,
   type Caller,
@@ -34,20 +34,20 @@ import {
   type PeerNetwork,
   type Status,
   type Requester,
-} from '../../env/index.js'
-import { quotaCostOf, errors, etcdserverpb } from '../../proto/index.js'
-import type { Admission, AdmissionReason, Throttle } from '../admission.js'
-import type { MemberObserver, ProposalWaiter } from '../api.js'
-import type { LeaderTracker } from '../consensus/leadership.js'
-import type { RaftDriver } from '../consensus/raft-driver.js'
-import { listAlarmsRequest } from '../requests.js'
-import type { BackendCommitter } from '../state/backend-committer.js'
-import type { FirstProposalStage } from './pending.js'
-import { PendingProposals, waiterFor } from './pending-proposals.js'
-import type { RequestDurations } from './request-durations.js'
-import type { RequestIds } from './request-ids.js'
-import type { TimeoutCauses } from './timeout-cause.js'
-import type { WaitingWrites } from './waiting-writes.js'
+} from '../../env/index.ts'
+import { quotaCostOf, errors, etcdserverpb } from '../../proto/index.ts'
+import type { Admission, AdmissionReason, Throttle } from '../admission.ts'
+import type { MemberObserver, ProposalWaiter } from '../api.ts'
+import type { LeaderTracker } from '../consensus/leadership.ts'
+import type { RaftDriver } from '../consensus/raft-driver.ts'
+import { listAlarmsRequest } from '../requests.ts'
+import type { BackendCommitter } from '../state/backend-committer.ts'
+import type { FirstProposalStage } from './pending.ts'
+import { PendingProposals, waiterFor } from './pending-proposals.ts'
+import type { RequestDurations } from './request-durations.ts'
+import type { RequestIds } from './request-ids.ts'
+import type { TimeoutCauses } from './timeout-cause.ts'
+import type { WaitingWrites } from './waiting-writes.ts'
 
 /** Maximum of pending proposals; beyond it callers get "too many requests". */
 const PROPOSALS_MAX = 100_000

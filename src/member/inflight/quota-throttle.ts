@@ -4,10 +4,10 @@
 // A proposal that adds data waits only while a compaction is under way, and only near the quota. Even there writers may
 // use a part of the room that is left: a store that is nearly full of live data does not stop them for each compaction.
 
-import { assertAscending } from '../../base/index.js'
-import type { AlarmSet, Membership } from '../../core/apply/index.js'
-import type { Store } from '../../core/mvcc/index.js'
-import { etcdserverpb } from '../../proto/index.js'
+import { assertAscending } from '../../base/index.ts'
+import type { AlarmSet, Membership } from '../../core/apply/index.ts'
+import type { Store } from '../../core/mvcc/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
 
 /** Fractions of the quota: above the first a running compaction is sped up, and above the second writes may wait. */
 const HURRY_FROM = 0.7

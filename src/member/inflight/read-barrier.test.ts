@@ -1,11 +1,11 @@
 import t from 'tap'
-import { index } from '../../base/index.js'
-import { REQUEST_BUDGET_MS } from '../../env/index.js'
-import { errors } from '../../proto/index.js'
-import { type SlowBarrierTimes, ReadBarrier } from './read-barrier.js'
-import { Told } from '#support/member.js'
-import { HandClock } from '#support/env.js'
-import { matches } from '#support/match.js'
+import { index } from '../../base/index.ts'
+import { REQUEST_BUDGET_MS } from '../../env/index.ts'
+import { errors } from '../../proto/index.ts'
+import { type SlowBarrierTimes, ReadBarrier } from './read-barrier.ts'
+import { Told } from '#support/member.ts'
+import { HandClock } from '#support/env.ts'
+import { matches } from '#support/match.ts'
 
 const setup = (options: { applied?: number; waitersMax?: number } = {}) => {
   const clock = new HandClock()

@@ -16,7 +16,7 @@
 // For the same reason each request has a new id, and a late answer to an earlier batch is ignored. Asking again for the
 // same batch is safe, since all of its readers arrived before the first request.
 
-import { type Index, RingQueue, invariant } from '../../base/index.js'
+import { type Index, RingQueue, invariant } from '../../base/index.ts'
 import {
   type BusyPoll,
   type Clock,
@@ -25,11 +25,11 @@ import {
   type Scheduler,
   type TaskQueue,
   schedulerOf,
-} from '../../env/index.js'
-import { errors } from '../../proto/index.js'
-import type { ReadWaiter } from '../api.js'
-import type { RaftDriver } from '../consensus/raft-driver.js'
-import type { RequestIds } from './request-ids.js'
+} from '../../env/index.ts'
+import { errors } from '../../proto/index.ts'
+import type { ReadWaiter } from '../api.ts'
+import type { RaftDriver } from '../consensus/raft-driver.ts'
+import type { RequestIds } from './request-ids.ts'
 
 interface Batch {
   readonly startedMs: number

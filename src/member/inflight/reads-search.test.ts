@@ -1,16 +1,16 @@
 // Random runs of the waits for read indexes and for the state machine, against models that know each reader's result.
 import assert from 'node:assert/strict'
 import t from 'tap'
-import { type SeededRandom, forSeeds, hasFixedSeeds, seedsToRun } from '#support/base.js'
-import { HandClock } from '#support/env.js'
-import { Told } from '#support/member.js'
-import { type Index, type MemberId, index } from '../../base/index.js'
-import { REQUEST_BUDGET_MS, type Status } from '../../env/index.js'
-import { errors } from '../../proto/index.js'
-import { AppliedWaits } from './applied-waits.js'
-import { ReadBarrier } from './read-barrier.js'
-import { ReplicaLag } from './replica-lag.js'
-import { RequestIds } from './request-ids.js'
+import { type SeededRandom, forSeeds, hasFixedSeeds, seedsToRun } from '#support/base.ts'
+import { HandClock } from '#support/env.ts'
+import { Told } from '#support/member.ts'
+import { type Index, type MemberId, index } from '../../base/index.ts'
+import { REQUEST_BUDGET_MS, type Status } from '../../env/index.ts'
+import { errors } from '../../proto/index.ts'
+import { AppliedWaits } from './applied-waits.ts'
+import { ReadBarrier } from './read-barrier.ts'
+import { ReplicaLag } from './replica-lag.ts'
+import { RequestIds } from './request-ids.ts'
 
 const SEEDS = hasFixedSeeds() ? 10 : 300
 const STEPS = 150

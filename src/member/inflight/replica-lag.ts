@@ -7,11 +7,11 @@
 // Rejected: the commit index of heartbeats. It is capped at the replica's own log, says nothing about its time in
 // transit, and also comes from a leader that was replaced.
 
-import { type Index, RingQueue } from '../../base/index.js'
-import type { Clock } from '../../env/index.js'
-import type { RaftDriver } from '../consensus/raft-driver.js'
-import { decodeContext, encodeContext } from './read-barrier.js'
-import type { RequestIds } from './request-ids.js'
+import { type Index, RingQueue } from '../../base/index.ts'
+import type { Clock } from '../../env/index.ts'
+import type { RaftDriver } from '../consensus/raft-driver.ts'
+import { decodeContext, encodeContext } from './read-barrier.ts'
+import type { RequestIds } from './request-ids.ts'
 
 export const MEASURE_LAG_MS = 200
 /** Maximum of requests for a read index without an answer; the oldest is forgotten. */

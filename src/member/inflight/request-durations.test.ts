@@ -1,12 +1,12 @@
 import t from 'tap'
-import { type MemberId, NO_MEMBER, NO_TERM } from '../../base/index.js'
-import { type LabelledMetrics, MEMBER, noMetrics } from '../../env/index.js'
-import { errors, etcdserverpb } from '../../proto/index.js'
-import { Proposer } from './proposer.js'
-import { RequestDurations, requestTypeLabel } from './request-durations.js'
-import { RequestIds } from './request-ids.js'
-import { Told } from '#support/member.js'
-import { HandClock } from '#support/env.js'
+import { type MemberId, NO_MEMBER, NO_TERM } from '../../base/index.ts'
+import { type LabelledMetrics, MEMBER, noMetrics } from '../../env/index.ts'
+import { errors, etcdserverpb } from '../../proto/index.ts'
+import { Proposer } from './proposer.ts'
+import { RequestDurations, requestTypeLabel } from './request-durations.ts'
+import { RequestIds } from './request-ids.ts'
+import { Told } from '#support/member.ts'
+import { HandClock } from '#support/env.ts'
 
 const { InternalRaftRequest, PutRequest } = etcdserverpb
 

@@ -1,8 +1,8 @@
 // Durations of requests through the log, by kind, from the proposal to the result on this member. As in etcd a request
 // has failed only when consensus never accepted it; a refusal by the state machine counts as a success.
 
-import { type Clock, type Histogram, type LabelledMetrics, exponentialBuckets } from '../../env/index.js'
-import { type etcdserverpb, requestBodyField } from '../../proto/index.js'
+import { type Clock, type Histogram, type LabelledMetrics, exponentialBuckets } from '../../env/index.ts'
+import { type etcdserverpb, requestBodyField } from '../../proto/index.ts'
 
 /** Durations of one kind of request. */
 export class KindDurations {

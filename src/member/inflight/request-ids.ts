@@ -1,4 +1,4 @@
-import type { MemberId } from '../../base/index.js'
+import type { MemberId } from '../../base/index.ts'
 
 /**
  * Request ids, which connect a proposal with its result: 16 bits of the member id, 40 bits of the start time in

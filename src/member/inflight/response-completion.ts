@@ -1,11 +1,11 @@
 // A waiter that completes the response of an applied write: it reads the ranges and previous values that the client
 // asked for. It exists only on the member where the client waits, so other members and replays skip those reads.
 
-import { type AppliedResponse, type ApplyOutcome, successOutcome } from '../../core/apply/index.js'
-import type { Status } from '../../env/index.js'
-import type { etcdserverpb } from '../../proto/index.js'
-import type { ProposalWaiter, ResultWaiter } from '../api.js'
-import type { Reads } from '../reads.js'
+import { type AppliedResponse, type ApplyOutcome, successOutcome } from '../../core/apply/index.ts'
+import type { Status } from '../../env/index.ts'
+import type { etcdserverpb } from '../../proto/index.ts'
+import type { ProposalWaiter, ResultWaiter } from '../api.ts'
+import type { Reads } from '../reads.ts'
 
 /** Reports whether the response to `request` may need values from the store: ranges, or previous values. */
 export const responseMayNeedReads = ({ txn, put, deleteRange }: etcdserverpb.InternalRaftRequest): boolean =>

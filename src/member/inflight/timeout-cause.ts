@@ -1,11 +1,11 @@
 // Chooses the error for a request that timed out (etcd server/etcdserver/v3_server.go and server.go).
 
-import { type MemberId, NO_MEMBER } from '../../base/index.js'
-import type { Status } from '../../env/index.js'
-import type { Membership } from '../../core/apply/index.js'
-import { errors } from '../../proto/index.js'
-import type { LeaderTracker } from '../consensus/leadership.js'
-import { type LinkActivity, countConnectedSince, isConnectedSince, quorumOf } from '../consensus/connectivity.js'
+import { type MemberId, NO_MEMBER } from '../../base/index.ts'
+import type { Status } from '../../env/index.ts'
+import type { Membership } from '../../core/apply/index.ts'
+import { errors } from '../../proto/index.ts'
+import type { LeaderTracker } from '../consensus/leadership.ts'
+import { type LinkActivity, countConnectedSince, isConnectedSince, quorumOf } from '../consensus/connectivity.ts'
 
 export interface TimeoutContext {
   readonly self: MemberId

@@ -16,14 +16,14 @@ import {
   headerAt,
   rangeQuery,
   refusedOutcome,
-} from '../../core/apply/index.js'
-import { type AuthStore, type Permissions, isKeyCheckPending } from '../../core/auth/index.js'
-import type { Caller, Status, TaskQueue } from '../../env/index.js'
-import type { Store } from '../../core/mvcc/index.js'
-import { closeResponse, quotaCostOf, errors, etcdserverpb } from '../../proto/index.js'
-import type { ProposalWaiter, ReadWaiter } from '../api.js'
-import type { Reads } from '../reads.js'
-import { readWaiterFor } from './read-barrier.js'
+} from '../../core/apply/index.ts'
+import { type AuthStore, type Permissions, isKeyCheckPending } from '../../core/auth/index.ts'
+import type { Caller, Status, TaskQueue } from '../../env/index.ts'
+import type { Store } from '../../core/mvcc/index.ts'
+import { closeResponse, quotaCostOf, errors, etcdserverpb } from '../../proto/index.ts'
+import type { ProposalWaiter, ReadWaiter } from '../api.ts'
+import type { Reads } from '../reads.ts'
+import { readWaiterFor } from './read-barrier.ts'
 
 const { RangeResponse, ResponseOp, TxnRequest, TxnResponse } = etcdserverpb
 

@@ -1,13 +1,13 @@
 import t from 'tap'
-import { HandClock } from '#support/env.js'
-import { type MemberId, NO_MEMBER, type Term } from '../../base/index.js'
-import { MEMBER, noEventHistory, noMetrics } from '../../env/index.js'
-import { errors, etcdserverpb, messageOf } from '../../proto/index.js'
-import { MetricsRegistry } from '../../telemetry/metrics/index.js'
-import { Admission, type AdmissionReason } from '../admission.js'
-import { Proposer } from './proposer.js'
-import { RequestDurations } from './request-durations.js'
-import { RequestIds } from './request-ids.js'
+import { HandClock } from '#support/env.ts'
+import { type MemberId, NO_MEMBER, type Term } from '../../base/index.ts'
+import { MEMBER, noEventHistory, noMetrics } from '../../env/index.ts'
+import { errors, etcdserverpb, messageOf } from '../../proto/index.ts'
+import { MetricsRegistry } from '../../telemetry/metrics/index.ts'
+import { Admission, type AdmissionReason } from '../admission.ts'
+import { Proposer } from './proposer.ts'
+import { RequestDurations } from './request-durations.ts'
+import { RequestIds } from './request-ids.ts'
 
 /** A proposer whose writes wait for `state.reason`, and never get a result. */
 function setup() {

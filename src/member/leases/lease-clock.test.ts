@@ -1,6 +1,6 @@
 import t from 'tap'
-import { HandClock } from '#support/env.js'
-import { LeaseClock } from './lease-clock.js'
+import { HandClock } from '#support/env.ts'
+import { LeaseClock } from './lease-clock.ts'
 
 /** Returns the lease time after ticks with these gaps, and the entries that were being applied at them. */
 function after(...ticks: readonly (readonly [gapMs: number, applying?: number])[]): number {

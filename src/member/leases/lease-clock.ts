@@ -2,7 +2,7 @@
 // they had no chance to renew. That is the case while the process is paused or starved of CPU, and while one entry
 // takes many ticks to apply, since grants, logins and some renewals wait behind that entry.
 
-import type { Clock } from '../../env/index.js'
+import type { Clock } from '../../env/index.ts'
 
 /** Between two ticks, leases age by at most this many tick intervals, or by `COUNTED_MS_MIN` if that is more. */
 const COUNTED_TICKS = 3

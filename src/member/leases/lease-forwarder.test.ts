@@ -1,10 +1,10 @@
 import t from 'tap'
-import type { LeaseId, Term } from '../../base/index.js'
-import { errors } from '../../proto/index.js'
-import { type LeaderResult, okLeaderResult, refusedWith } from '../cluster/leader-calls.js'
-import { type LeaseBatchResults, LeaseForwarder } from './lease-forwarder.js'
-import { HandClock } from '#support/env.js'
-import { Told } from '#support/member.js'
+import type { LeaseId, Term } from '../../base/index.ts'
+import { errors } from '../../proto/index.ts'
+import { type LeaderResult, okLeaderResult, refusedWith } from '../cluster/leader-calls.ts'
+import { type LeaseBatchResults, LeaseForwarder } from './lease-forwarder.ts'
+import { HandClock } from '#support/env.ts'
+import { Told } from '#support/member.ts'
 
 function setup() {
   const clock = new HandClock()

@@ -9,11 +9,11 @@
 // Invariant: a call is never merged with one that was already sent. The leader could have restarted the TTL before the
 // client asked, and the lease would end earlier than the client expects (lease-forwarder.test.ts).
 
-import { type LeaseId, RingQueue, type Term } from '../../base/index.js'
-import { type Clock, type Counter, type Steps, type TaskQueue, schedulerOf } from '../../env/index.js'
-import { errors } from '../../proto/index.js'
-import type { ResultWaiter } from '../api.js'
-import { type LeaderResult, okLeaderResult, refusedWith } from '../cluster/leader-calls.js'
+import { type LeaseId, RingQueue, type Term } from '../../base/index.ts'
+import { type Clock, type Counter, type Steps, type TaskQueue, schedulerOf } from '../../env/index.ts'
+import { errors } from '../../proto/index.ts'
+import type { ResultWaiter } from '../api.ts'
+import { type LeaderResult, okLeaderResult, refusedWith } from '../cluster/leader-calls.ts'
 
 /** Maximum number of leases in a batch. A full batch takes the leader about a millisecond. */
 export const BATCH_LEASES_MAX = 1024

@@ -1,10 +1,10 @@
 import t from 'tap'
-import { index, leaseId, term } from '../../base/index.js'
-import { sleep } from '../../env/index.js'
-import { errors, messageOf, quoratepeer } from '../../proto/index.js'
-import { okLeaderResult } from '../cluster/leader-calls.js'
-import { createLeaseForwarders } from './lease-forwarders.js'
-import { HandClock } from '#support/env.js'
+import { index, leaseId, term } from '../../base/index.ts'
+import { sleep } from '../../env/index.ts'
+import { errors, messageOf, quoratepeer } from '../../proto/index.ts'
+import { okLeaderResult } from '../cluster/leader-calls.ts'
+import { createLeaseForwarders } from './lease-forwarders.ts'
+import { HandClock } from '#support/env.ts'
 
 const [KNOWN, UNKNOWN, EXPIRED] = [
   [7, 10],

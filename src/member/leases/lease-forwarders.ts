@@ -6,21 +6,21 @@
 // A lease whose grant the leader has not applied yet counts as renewed. That is safe: a quorum confirmed the leader
 // after the call began, so this leader or a later one will start the lease's full TTL after the call began.
 
-import type { LeaseId } from '../../base/index.js'
-import type { Lessor } from '../../core/lease/index.js'
-import type { RawNode } from '../../core/raft/index.js'
-import type { Status } from '../../env/index.js'
-import { errors, messageOf, quoratepeer } from '../../proto/index.js'
-import type { LeaseApi, LeaseTimeToLive, ResultWaiter } from '../api.js'
+import type { LeaseId } from '../../base/index.ts'
+import type { Lessor } from '../../core/lease/index.ts'
+import type { RawNode } from '../../core/raft/index.ts'
+import type { Status } from '../../env/index.ts'
+import { errors, messageOf, quoratepeer } from '../../proto/index.ts'
+import type { LeaseApi, LeaseTimeToLive, ResultWaiter } from '../api.ts'
 import {
   type LeaderCalls,
   type LeaderResult,
   okLeaderResult,
   decodeLeaderResult,
   refusedWith,
-} from '../cluster/leader-calls.js'
-import type { ReadBarrier } from '../inflight/read-barrier.js'
-import { type LeaseBatchResults, LeaseForwarder, type LeaseForwarderOptions } from './lease-forwarder.js'
+} from '../cluster/leader-calls.ts'
+import type { ReadBarrier } from '../inflight/read-barrier.ts'
+import { type LeaseBatchResults, LeaseForwarder, type LeaseForwarderOptions } from './lease-forwarder.ts'
 
 const { methods } = quoratepeer.QueryService
 

@@ -1,13 +1,13 @@
 import t from 'tap'
-import type { LeaseId } from '../../base/index.js'
-import { noMetrics } from '../../env/index.js'
-import { Lessor } from '../../core/lease/index.js'
-import { RowBuffer } from '../../core/apply/index.js'
-import { errors, type etcdserverpb } from '../../proto/index.js'
-import type { ProposalWaiter } from '../api.js'
-import { LeaseKeeper } from './lease-keeper.js'
-import { HandClock } from '#support/env.js'
-import { matches } from '#support/match.js'
+import type { LeaseId } from '../../base/index.ts'
+import { noMetrics } from '../../env/index.ts'
+import { Lessor } from '../../core/lease/index.ts'
+import { RowBuffer } from '../../core/apply/index.ts'
+import { errors, type etcdserverpb } from '../../proto/index.ts'
+import type { ProposalWaiter } from '../api.ts'
+import { LeaseKeeper } from './lease-keeper.ts'
+import { HandClock } from '#support/env.ts'
+import { matches } from '#support/match.ts'
 
 const setup = (options: { checkpoints?: boolean; grants?: number; ttl?: number } = {}) => {
   const clock = new HandClock()

@@ -2,16 +2,16 @@
 // long ones. Pending proposals are canceled when the term ends: the next leader restarts the leases, and may renew
 // them.
 
-import type { LeaseId } from '../../base/index.js'
-import { type Clock, MEMBER, type Timer } from '../../env/index.js'
-import { CHECKPOINTS_PER_ENTRY, EXPIRED_SCAN_MS, type Lessor } from '../../core/lease/index.js'
-import type { LeaderTracker } from '../consensus/leadership.js'
-import type { RaftDriver } from '../consensus/raft-driver.js'
-import { waiterFor } from '../inflight/pending-proposals.js'
-import type { Proposer } from '../inflight/proposer.js'
-import { leaseCheckpointRequest, leaseRevokeRequest } from '../requests.js'
-import type { LeaseClock } from './lease-clock.js'
-import type { UnappliedRevocations } from './revocations.js'
+import type { LeaseId } from '../../base/index.ts'
+import { type Clock, MEMBER, type Timer } from '../../env/index.ts'
+import { CHECKPOINTS_PER_ENTRY, EXPIRED_SCAN_MS, type Lessor } from '../../core/lease/index.ts'
+import type { LeaderTracker } from '../consensus/leadership.ts'
+import type { RaftDriver } from '../consensus/raft-driver.ts'
+import { waiterFor } from '../inflight/pending-proposals.ts'
+import type { Proposer } from '../inflight/proposer.ts'
+import { leaseCheckpointRequest, leaseRevokeRequest } from '../requests.ts'
+import type { LeaseClock } from './lease-clock.ts'
+import type { UnappliedRevocations } from './revocations.ts'
 
 const REVOKES_IN_PARALLEL = 16
 /** Maximum of checkpoint entries that one scan proposes. They hold 10,000 leases, each due once in five minutes. */

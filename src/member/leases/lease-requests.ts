@@ -1,8 +1,8 @@
 // Lease calls that do not go through the log: renewals, remaining TTLs and lists. Only the leader has deadlines; other
 // members forward the calls to it.
 
-import { type LeaseId, RingQueue, type Term, leaseId, assertAscending } from '../../base/index.js'
-import { type KeyCheckResult, type Permissions, isKeyCheckPending } from '../../core/auth/index.js'
+import { type LeaseId, RingQueue, type Term, leaseId, assertAscending } from '../../base/index.ts'
+import { type KeyCheckResult, type Permissions, isKeyCheckPending } from '../../core/auth/index.ts'
 import {
   type Caller,
   type Clock,
@@ -12,23 +12,23 @@ import {
   type TaskQueue,
   schedulerOf,
   markExceptionsFatal,
-} from '../../env/index.js'
-import type { Lessor } from '../../core/lease/index.js'
-import type { RawNode } from '../../core/raft/index.js'
-import { errors, etcdserverpb, quoratepeer } from '../../proto/index.js'
-import type { LeaseApi, LeaseTimeToLive, MemberApi, ReadWaiter, ResultWaiter } from '../api.js'
-import type { LeaderCalls } from '../cluster/leader-calls.js'
-import type { LeaderTracker } from '../consensus/leadership.js'
-import type { RaftDriver } from '../consensus/raft-driver.js'
-import type { AppliedWaits } from '../inflight/applied-waits.js'
-import type { ReadBarrier } from '../inflight/read-barrier.js'
-import type { RequestIds } from '../inflight/request-ids.js'
-import { leaseCheckpointRequest } from '../requests.js'
-import { type LeaseForwarders, NO_SUCH_LEASE, REVOKED_TTL, createLeaseForwarders } from './lease-forwarders.js'
-import type { LeaseClock } from './lease-clock.js'
-import { BATCH_LEASES_MAX } from './lease-forwarder.js'
-import { RenewalBacklog } from './renewal-backlog.js'
-import type { UnappliedRevocations } from './revocations.js'
+} from '../../env/index.ts'
+import type { Lessor } from '../../core/lease/index.ts'
+import type { RawNode } from '../../core/raft/index.ts'
+import { errors, etcdserverpb, quoratepeer } from '../../proto/index.ts'
+import type { LeaseApi, LeaseTimeToLive, MemberApi, ReadWaiter, ResultWaiter } from '../api.ts'
+import type { LeaderCalls } from '../cluster/leader-calls.ts'
+import type { LeaderTracker } from '../consensus/leadership.ts'
+import type { RaftDriver } from '../consensus/raft-driver.ts'
+import type { AppliedWaits } from '../inflight/applied-waits.ts'
+import type { ReadBarrier } from '../inflight/read-barrier.ts'
+import type { RequestIds } from '../inflight/request-ids.ts'
+import { leaseCheckpointRequest } from '../requests.ts'
+import { type LeaseForwarders, NO_SUCH_LEASE, REVOKED_TTL, createLeaseForwarders } from './lease-forwarders.ts'
+import type { LeaseClock } from './lease-clock.ts'
+import { BATCH_LEASES_MAX } from './lease-forwarder.ts'
+import { RenewalBacklog } from './renewal-backlog.ts'
+import type { UnappliedRevocations } from './revocations.ts'
 
 export interface LeaseRequestsParts {
   readonly permissions: Pick<Permissions, 'beginCheck' | 'beginKeyCheck'>

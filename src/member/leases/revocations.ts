@@ -2,10 +2,10 @@
 // them, and may then grant the same ID again. The leader must not renew the old lease, which is gone, nor revoke it as
 // expired, which would hit the new one.
 
-import type { Index, LeaseId } from '../../base/index.js'
-import type { RawNode } from '../../core/raft/index.js'
-import type { LogEntry } from '../../env/index.js'
-import { MalformedMessage, decodeLogEntryRequest } from '../../proto/index.js'
+import type { Index, LeaseId } from '../../base/index.ts'
+import type { RawNode } from '../../core/raft/index.ts'
+import type { LogEntry } from '../../env/index.ts'
+import { MalformedMessage, decodeLogEntryRequest } from '../../proto/index.ts'
 
 /** First byte of a request whose body is `lease_revoke`. Other entries are not decoded. */
 const REVOKE_TAG = 0x4a

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { TransferCooldown } from './cooldown.js'
+import { TransferCooldown } from './cooldown.ts'
 
 const HOUR_MS = 3_600_000
 

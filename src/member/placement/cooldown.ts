@@ -5,7 +5,7 @@
 // The cooldown therefore doubles with each transfer, and is reset only after `LONGEST_COOLDOWN` without one. Every
 // lease shorter than that eventually gets the time to expire.
 
-import type { LinkProbe } from '../../env/index.js'
+import type { LinkProbe } from '../../env/index.ts'
 
 /** Lengths of the first and of the longest cooldown, in election timeouts. */
 export const FIRST_COOLDOWN = 10

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { NO_INDEX } from '../../base/index.js'
-import { LeaderFitness } from './fitness.js'
+import { NO_INDEX } from '../../base/index.ts'
+import { LeaderFitness } from './fitness.ts'
 
 /** Plays ticks of 100 ms at these intervals. */
 function hasPausedAfter(intervalsMs: readonly number[]): boolean {

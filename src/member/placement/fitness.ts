@@ -1,8 +1,8 @@
 // Measures how fit this member is to lead: whether its process stalls, and how long writing and applying entries take.
 
-import { type Index, NO_INDEX } from '../../base/index.js'
-import type { RawNode } from '../../core/raft/index.js'
-import type { LinkThresholdTicks } from './link-gauge.js'
+import { type Index, NO_INDEX } from '../../base/index.ts'
+import type { RawNode } from '../../core/raft/index.ts'
+import type { LinkThresholdTicks } from './link-gauge.ts'
 
 /**
  * Fraction of the tick interval by which ticks may be late on average without counting as a stall. A fully loaded

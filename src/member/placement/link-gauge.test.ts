@@ -1,5 +1,5 @@
 import t from 'tap'
-import { LinkGauge } from './link-gauge.js'
+import { LinkGauge } from './link-gauge.ts'
 
 /** Plays ticks: `.` with an echo, `_` without, and `p` without, after a pause of this process. */
 function gradeAfter(ticks: string): string {

@@ -1,8 +1,8 @@
 import t from 'tap'
-import { HandClock } from '#support/env.js'
-import { type MemberId, NO_MEMBER, memberId, term } from '../../base/index.js'
-import { type LinkProbe, noEventHistory, noMetrics, silentLogger } from '../../env/index.js'
-import { LeaderPlacement, type PlacementParts } from './placement.js'
+import { HandClock } from '#support/env.ts'
+import { type MemberId, NO_MEMBER, memberId, term } from '../../base/index.ts'
+import { type LinkProbe, noEventHistory, noMetrics, silentLogger } from '../../env/index.ts'
+import { LeaderPlacement, type PlacementParts } from './placement.ts'
 
 const [A, PREFERRED, C] = [memberId(1n), memberId(2n), memberId(3n)]
 

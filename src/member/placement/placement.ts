@@ -1,20 +1,20 @@
 // Moves the leadership to the member that can serve best. At every tick it collects the state of disks, links and
 // priorities, and carries out what policy.ts decides.
 
-import { type MemberId, NO_MEMBER, NO_TERM, type Term } from '../../base/index.js'
-import type { Membership } from '../../core/apply/index.js'
-import { EQUAL_RANK, type RaftEvent, compareRanks } from '../../core/raft/index.js'
-import type { LinkProbe, Clock, PeerNetwork, LeadershipRank } from '../../env/index.js'
-import { longestConnectedFirst } from '../consensus/connectivity.js'
-import type { DiskFault, LeaderPace } from '../consensus/leader-pace.js'
-import type { RaftDriver } from '../consensus/raft-driver.js'
-import { LinkProbeExchange } from './probes.js'
-import { LeaderFitness } from './fitness.js'
-import type { LinkThresholdTicks } from './link-gauge.js'
-import { type TransferDecision, type Voter, badLinksOf, decideLeaderTransfer, rankForLeaving } from './policy.js'
-import { PreferredLeaderBackoff } from './preferred-leader-backoff.js'
-import { PlacementReport, type PlacementReportParts } from './report.js'
-import { TransferCooldown } from './cooldown.js'
+import { type MemberId, NO_MEMBER, NO_TERM, type Term } from '../../base/index.ts'
+import type { Membership } from '../../core/apply/index.ts'
+import { EQUAL_RANK, type RaftEvent, compareRanks } from '../../core/raft/index.ts'
+import type { LinkProbe, Clock, PeerNetwork, LeadershipRank } from '../../env/index.ts'
+import { longestConnectedFirst } from '../consensus/connectivity.ts'
+import type { DiskFault, LeaderPace } from '../consensus/leader-pace.ts'
+import type { RaftDriver } from '../consensus/raft-driver.ts'
+import { LinkProbeExchange } from './probes.ts'
+import { LeaderFitness } from './fitness.ts'
+import type { LinkThresholdTicks } from './link-gauge.ts'
+import { type TransferDecision, type Voter, badLinksOf, decideLeaderTransfer, rankForLeaving } from './policy.ts'
+import { PreferredLeaderBackoff } from './preferred-leader-backoff.ts'
+import { PlacementReport, type PlacementReportParts } from './report.ts'
+import { TransferCooldown } from './cooldown.ts'
 
 /**
  * A gap between echoes is a stall if it lasts both this many ticks and `STALL_MS_MIN`, which allows for TCP's first

@@ -1,8 +1,8 @@
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { memberId } from '../../base/index.js'
-import type { LinkGrade } from './link-gauge.js'
-import { type TransferPolicyInput, type Voter, decideLeaderTransfer, rankForLeaving, rankSuccessors } from './policy.js'
+import { matches } from '#support/match.ts'
+import { memberId } from '../../base/index.ts'
+import type { LinkGrade } from './link-gauge.ts'
+import { type TransferPolicyInput, type Voter, decideLeaderTransfer, rankForLeaving, rankSuccessors } from './policy.ts'
 
 const id = (n: number) => memberId(BigInt(n))
 /** The leader is 1. Without `clean` the voter sends no probes. */

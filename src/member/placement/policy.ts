@@ -5,12 +5,12 @@
 // against the leader only if it is clearly bad, but against a successor unless it is clearly good. A member that is
 // simply down counts against both.
 
-import type { MemberId } from '../../base/index.js'
-import { compareRanks } from '../../core/raft/index.js'
-import type { LinkProbe, LeadershipRank } from '../../env/index.js'
-import { quorumOf } from '../consensus/connectivity.js'
-import type { DiskFault } from '../consensus/leader-pace.js'
-import type { LinkGrade } from './link-gauge.js'
+import type { MemberId } from '../../base/index.ts'
+import { compareRanks } from '../../core/raft/index.ts'
+import type { LinkProbe, LeadershipRank } from '../../env/index.ts'
+import { quorumOf } from '../consensus/connectivity.ts'
+import type { DiskFault } from '../consensus/leader-pace.ts'
+import type { LinkGrade } from './link-gauge.ts'
 
 /** Another voter, as the leader sees it. */
 export interface Voter {

@@ -5,8 +5,8 @@
 // itself, since all see the changes of leader. The wait is separate from cooldown.ts, so that a transfer for priority
 // never delays one for bad links.
 
-import type { MemberId } from '../../base/index.js'
-import { FIRST_COOLDOWN, LONGEST_COOLDOWN } from './cooldown.js'
+import type { MemberId } from '../../base/index.ts'
+import { FIRST_COOLDOWN, LONGEST_COOLDOWN } from './cooldown.ts'
 
 interface Failures {
   readonly count: number

@@ -2,9 +2,9 @@
 // sent only while some member has trouble. That member asks the voters that it reaches to send probes, and they pass
 // the request on.
 
-import type { MemberId } from '../../base/index.js'
-import type { LinkProbe } from '../../env/index.js'
-import { type LinkThresholdTicks, LinkGauge, type LinkGrade } from './link-gauge.js'
+import type { MemberId } from '../../base/index.ts'
+import type { LinkProbe } from '../../env/index.ts'
+import { type LinkThresholdTicks, LinkGauge, type LinkGrade } from './link-gauge.ts'
 
 /** Hops that a request for link probes travels from the member that has trouble. */
 const HOP_LIMIT_MAX = 2

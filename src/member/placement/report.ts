@@ -1,11 +1,11 @@
 // Tells operators why the leadership has moved, and which links of the leader are bad. Each step goes to the log, to
 // `quorate status` and to `quorate_autopilot_steps_total`.
 
-import { type MemberId, type Term, hexId } from '../../base/index.js'
-import type { Membership } from '../../core/apply/index.js'
-import type { SuspicionCause } from '../../core/raft/index.js'
-import type { EventHistory, Gauge, LabelledMetrics, Logger } from '../../env/index.js'
-import type { TransferDecision, Voter } from './policy.js'
+import { type MemberId, type Term, hexId } from '../../base/index.ts'
+import type { Membership } from '../../core/apply/index.ts'
+import type { SuspicionCause } from '../../core/raft/index.ts'
+import type { EventHistory, Gauge, LabelledMetrics, Logger } from '../../env/index.ts'
+import type { TransferDecision, Voter } from './policy.ts'
 
 export interface PlacementReportParts {
   readonly membership: Pick<Membership, 'get'>

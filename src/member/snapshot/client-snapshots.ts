@@ -1,7 +1,7 @@
 // Snapshots for clients: the member's state at one revision as an etcd database file, generated while it is sent. A
 // bbolt file begins with its size and its root page, so a first pass reads the sizes of all rows, without their values.
 
-import { EMPTY_BYTES, formatMs, humanBytes } from '../../base/index.js'
+import { EMPTY_BYTES, formatMs, humanBytes } from '../../base/index.ts'
 import {
   type BackendSlice,
   type BackendView,
@@ -14,11 +14,11 @@ import {
   type RowSource,
   type Status,
   schedulerOf,
-} from '../../env/index.js'
-import { LOST_PUTS_KEY, measureRevisions, hintsOf, scanRevisions } from '../../core/mvcc/index.js'
-import { errors } from '../../proto/index.js'
-import type { ClientSnapshotBlob } from '../api.js'
-import type { BackendCommitter } from '../state/backend-committer.js'
+} from '../../env/index.ts'
+import { LOST_PUTS_KEY, measureRevisions, hintsOf, scanRevisions } from '../../core/mvcc/index.ts'
+import { errors } from '../../proto/index.ts'
+import type { ClientSnapshotBlob } from '../api.ts'
+import type { BackendCommitter } from '../state/backend-committer.ts'
 
 /** Maximum of concurrent snapshots. Each has its own view of the store, and its own buffers (`bytesInUse`). */
 const SNAPSHOTS_MAX = 16

@@ -1,9 +1,9 @@
 // Builds a store from existing rows, in the same way as from a received snapshot.
 
-import type { BackendDirectories, BackendView, Logger, StoreDirectory } from '../../env/index.js'
-import { type RowStreamHeader, encodeRows } from './row-stream.js'
-import { type IndexBuilder, StoreBuild, unlimitedIndexes } from './store-build.js'
-import type { OpenStore } from './stores.js'
+import type { BackendDirectories, BackendView, Logger, StoreDirectory } from '../../env/index.ts'
+import { type RowStreamHeader, encodeRows } from './row-stream.ts'
+import { type IndexBuilder, StoreBuild, unlimitedIndexes } from './store-build.ts'
+import type { OpenStore } from './stores.ts'
 
 /**
  * Copies all rows of `view` into a new store in `directory`. `header` must name the view's applied index. The store is

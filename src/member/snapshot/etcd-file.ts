@@ -1,9 +1,9 @@
 // Converts a store to etcd's database file, without the checksum that ends a client's snapshot. The file is sent to
 // etcd members, or left for an etcd that takes over this member's data directory.
 
-import type { BackendView, DatabaseFile, PlanDatabaseFile, RowSource } from '../../env/index.js'
-import { hintsOf } from '../../core/mvcc/index.js'
-import { databaseBuckets } from './client-snapshots.js'
+import type { BackendView, DatabaseFile, PlanDatabaseFile, RowSource } from '../../env/index.ts'
+import { hintsOf } from '../../core/mvcc/index.ts'
+import { databaseBuckets } from './client-snapshots.ts'
 
 export interface EtcdFile {
   readonly sizeBytes: number

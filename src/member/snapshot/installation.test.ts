@@ -1,6 +1,6 @@
 import t from 'tap'
-import { throws } from '#support/match.js'
-import { SnapshotInstallation, type InstallationStage } from './installation.js'
+import { throws } from '#support/match.ts'
+import { SnapshotInstallation, type InstallationStage } from './installation.ts'
 
 const walk = (...stages: InstallationStage[]): InstallationStage => {
   const installation = new SnapshotInstallation()

@@ -10,7 +10,7 @@
 // - `switching`: the WAL record is durable. The new state is loaded, and replaces the old one in one turn. If that
 //   fails, the member cannot continue.
 
-import { invariant } from '../../base/index.js'
+import { invariant } from '../../base/index.ts'
 
 export type InstallationStage = 'idle' | 'receiving' | 'waiting-for-log' | 'switching'
 

@@ -6,17 +6,17 @@
 // store, as after a crash at this point, and builds only its index. Rejected: freeing the old index in place, which
 // every reader of the store would have to wait for.
 
-import { untilAborted } from '../../base/index.js'
-import type { AppliedPoint } from '../../core/apply/index.js'
-import type { AuthTokenProvider } from '../../core/auth/index.js'
-import type { IndexRebuilder } from '../../core/mvcc/index.js'
-import type { Backend, BackendDirectories, Logger, StoreDirectory } from '../../env/index.js'
-import type { BackendCommitter } from '../state/backend-committer.js'
-import type { LoadedState } from '../state/load-state.js'
-import type { SnapshotInstallation } from './installation.js'
-import type { ReceivedStore } from './store-build.js'
-import { type OpenStore, discardStore, otherDirectory } from './stores.js'
-import type { RetiredBackend, SwitchedBackend } from './switched-backend.js'
+import { untilAborted } from '../../base/index.ts'
+import type { AppliedPoint } from '../../core/apply/index.ts'
+import type { AuthTokenProvider } from '../../core/auth/index.ts'
+import type { IndexRebuilder } from '../../core/mvcc/index.ts'
+import type { Backend, BackendDirectories, Logger, StoreDirectory } from '../../env/index.ts'
+import type { BackendCommitter } from '../state/backend-committer.ts'
+import type { LoadedState } from '../state/load-state.ts'
+import type { SnapshotInstallation } from './installation.ts'
+import type { ReceivedStore } from './store-build.ts'
+import { type OpenStore, discardStore, otherDirectory } from './stores.ts'
+import type { RetiredBackend, SwitchedBackend } from './switched-backend.ts'
 
 /** The parts of a running member whose state a snapshot replaces. */
 export interface ReplaceableMemberState extends Omit<LoadedState, 'applied'> {

@@ -1,8 +1,8 @@
 import t from 'tap'
-import { index } from '../../base/index.js'
-import { HandClock } from '#support/env.js'
-import { CommitTimes } from '../consensus/commit-times.js'
-import { throttleLogCatchUp, throttleSnapshotChunks } from './pace.js'
+import { index } from '../../base/index.ts'
+import { HandClock } from '#support/env.ts'
+import { CommitTimes } from '../consensus/commit-times.ts'
+import { throttleLogCatchUp, throttleSnapshotChunks } from './pace.ts'
 
 const MIB = 1024 * 1024
 const CHUNK = new Uint8Array(MIB / 4)

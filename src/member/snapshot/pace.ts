@@ -6,9 +6,9 @@
 //
 // Rejected: a fixed speed. It is too slow for an idle cluster and too fast for a thin link.
 
-import { assertAscending } from '../../base/index.js'
-import { type Clock, type Timer, sleep } from '../../env/index.js'
-import type { CommitTimes } from '../consensus/commit-times.js'
+import { assertAscending } from '../../base/index.ts'
+import { type Clock, type Timer, sleep } from '../../env/index.ts'
+import type { CommitTimes } from '../consensus/commit-times.ts'
 
 /** One MiB/s in bytes per millisecond, the unit of all speeds here. */
 const MIB_S = (1024 * 1024) / 1000

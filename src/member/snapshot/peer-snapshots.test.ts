@@ -1,11 +1,11 @@
 import t from 'tap'
-import type { ClusterId } from '../../base/index.js'
-import { index, term } from '../../base/index.js'
-import { silentLogger } from '../../env/index.js'
-import { MemoryBackend } from '#support/core/mvcc.js'
-import { raftpb } from '../../proto/index.js'
-import { type PeerSnapshotParts, PeerSnapshots, type PeerSnapshotsOptions } from './peer-snapshots.js'
-import { SnapshotLost, SwitchedBackend } from '../index.js'
+import type { ClusterId } from '../../base/index.ts'
+import { index, term } from '../../base/index.ts'
+import { silentLogger } from '../../env/index.ts'
+import { MemoryBackend } from '#support/core/mvcc.ts'
+import { raftpb } from '../../proto/index.ts'
+import { type PeerSnapshotParts, PeerSnapshots, type PeerSnapshotsOptions } from './peer-snapshots.ts'
+import { SnapshotLost, SwitchedBackend } from '../index.ts'
 
 t.test('an installation is in progress until it has ended, also with a failure', async (t) => {
   const gauge: number[] = []

@@ -1,16 +1,16 @@
 // Connects the sender, the receiver and the installer of the snapshots that members exchange.
 
-import { PeerSnapshotSender, type SenderOptions } from './sender.js'
-import { SnapshotInstallation } from './installation.js'
-import { type ReceiverOptions, PeerSnapshotReceiver } from './receiver.js'
-import { type ReplaceableMemberState, type InstallerOptions, PeerSnapshotInstaller } from './installer.js'
-import type { AppliedPoint } from '../../core/apply/index.js'
-import type { ClusterId } from '../../base/index.js'
-import type { Clock, Gauge, Logger, PeerNetwork, PlanDatabaseFile, IncomingSnapshotWriter } from '../../env/index.js'
-import type { raftpb } from '../../proto/index.js'
-import type { BackendCommitter } from '../state/backend-committer.js'
-import type { TransferProgress } from '../consensus/catch-up-report.js'
-import type { RaftDriver } from '../consensus/raft-driver.js'
+import { PeerSnapshotSender, type SenderOptions } from './sender.ts'
+import { SnapshotInstallation } from './installation.ts'
+import { type ReceiverOptions, PeerSnapshotReceiver } from './receiver.ts'
+import { type ReplaceableMemberState, type InstallerOptions, PeerSnapshotInstaller } from './installer.ts'
+import type { AppliedPoint } from '../../core/apply/index.ts'
+import type { ClusterId } from '../../base/index.ts'
+import type { Clock, Gauge, Logger, PeerNetwork, PlanDatabaseFile, IncomingSnapshotWriter } from '../../env/index.ts'
+import type { raftpb } from '../../proto/index.ts'
+import type { BackendCommitter } from '../state/backend-committer.ts'
+import type { TransferProgress } from '../consensus/catch-up-report.ts'
+import type { RaftDriver } from '../consensus/raft-driver.ts'
 
 /** Parts of a member that only snapshots need. */
 export type PeerSnapshotParts = Pick<InstallerOptions, 'directories' | 'store' | 'switched' | 'load' | 'reopen'> &

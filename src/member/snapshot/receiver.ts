@@ -1,17 +1,17 @@
 // Receives another member's snapshot into the unused one of the two store directories, and then passes its message to
 // Raft. If Raft accepts it, the new store waits until the snapshot is recorded in the WAL. Otherwise it is removed.
 
-import type { AppliedPoint } from '../../core/apply/index.js'
-import { type ClusterId, NO_MEMBER } from '../../base/index.js'
-import type { Backend, BackendDirectories, Logger, IncomingSnapshotWriter, StoreDirectory } from '../../env/index.js'
-import type { raftpb } from '../../proto/index.js'
-import type { TransferProgress } from '../consensus/catch-up-report.js'
-import type { RaftDriver } from '../consensus/raft-driver.js'
-import { SnapshotStoreWriter, type ReceiveDatabase } from './snapshot-store-writer.js'
-import type { SnapshotInstallation } from './installation.js'
-import type { SnapshotSpace } from './snapshot-space.js'
-import { type IndexBuilder, type ReceivedStore, StoreBuild, unlimitedIndexes } from './store-build.js'
-import { SnapshotLost, completeStore, discardStore, isSamePoint } from './stores.js'
+import type { AppliedPoint } from '../../core/apply/index.ts'
+import { type ClusterId, NO_MEMBER } from '../../base/index.ts'
+import type { Backend, BackendDirectories, Logger, IncomingSnapshotWriter, StoreDirectory } from '../../env/index.ts'
+import type { raftpb } from '../../proto/index.ts'
+import type { TransferProgress } from '../consensus/catch-up-report.ts'
+import type { RaftDriver } from '../consensus/raft-driver.ts'
+import { SnapshotStoreWriter, type ReceiveDatabase } from './snapshot-store-writer.ts'
+import type { SnapshotInstallation } from './installation.ts'
+import type { SnapshotSpace } from './snapshot-space.ts'
+import { type IndexBuilder, type ReceivedStore, StoreBuild, unlimitedIndexes } from './store-build.ts'
+import { SnapshotLost, completeStore, discardStore, isSamePoint } from './stores.ts'
 
 export interface ReceiverOptions {
   readonly directories: BackendDirectories

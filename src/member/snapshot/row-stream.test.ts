@@ -1,9 +1,9 @@
 import t from 'tap'
-import { type ClusterId, type Index, type Term } from '../../base/index.js'
-import { seededRandom, seedsToRun } from '#support/base.js'
-import { type BackendView, type Bucket, BUCKETS, type Random } from '../../env/index.js'
-import { MemoryBackend } from '#support/core/mvcc.js'
-import { CHUNK_BYTES, MalformedRows, RowStreamReader, encodeRows } from './row-stream.js'
+import { type ClusterId, type Index, type Term } from '../../base/index.ts'
+import { seededRandom, seedsToRun } from '#support/base.ts'
+import { type BackendView, type Bucket, BUCKETS, type Random } from '../../env/index.ts'
+import { MemoryBackend } from '#support/core/mvcc.ts'
+import { CHUNK_BYTES, MalformedRows, RowStreamReader, encodeRows } from './row-stream.ts'
 
 const HEADER = { clusterId: 0xfeed_0000_0000_0001n as ClusterId, index: 12345678901 as Index, term: 7 as Term }
 

@@ -28,8 +28,8 @@ import {
   term,
   poison,
   readVarint,
-} from '../../base/index.js'
-import { type BackendView, type Bucket, BUCKETS } from '../../env/index.js'
+} from '../../base/index.ts'
+import { type BackendView, type Bucket, BUCKETS } from '../../env/index.ts'
 
 export interface RowStreamHeader {
   readonly clusterId: ClusterId

@@ -1,8 +1,8 @@
 // Sends snapshots to members that need entries no longer in the log. A snapshot is prepared when Raft first asks for
 // one, and then serves all such members. quorate members get it as a stream of rows, etcd members as a database file.
 
-import { type Membership, confStateJson, confStateOf } from '../../core/apply/index.js'
-import { type ClusterId, type MemberId, hexId, assertAscending } from '../../base/index.js'
+import { type Membership, confStateJson, confStateOf } from '../../core/apply/index.ts'
+import { type ClusterId, type MemberId, hexId, assertAscending } from '../../base/index.ts'
 import {
   type BackendView,
   type Clock,
@@ -11,16 +11,16 @@ import {
   type PlanDatabaseFile,
   type Timer,
   schedulerOf,
-} from '../../env/index.js'
-import { raftpb } from '../../proto/index.js'
-import type { TransferProgress } from '../consensus/catch-up-report.js'
-import type { RaftDriver } from '../consensus/raft-driver.js'
-import type { StoredLog } from '../consensus/stored-log.js'
-import type { BackendCommitter, CapturedState } from '../state/backend-committer.js'
-import { SLICE_BYTES } from './client-snapshots.js'
-import { planEtcdFile } from './etcd-file.js'
-import { throttleLogCatchUp, throttleSnapshotChunks } from './pace.js'
-import { encodeRows } from './row-stream.js'
+} from '../../env/index.ts'
+import { raftpb } from '../../proto/index.ts'
+import type { TransferProgress } from '../consensus/catch-up-report.ts'
+import type { RaftDriver } from '../consensus/raft-driver.ts'
+import type { StoredLog } from '../consensus/stored-log.ts'
+import type { BackendCommitter, CapturedState } from '../state/backend-committer.ts'
+import { SLICE_BYTES } from './client-snapshots.ts'
+import { planEtcdFile } from './etcd-file.ts'
+import { throttleLogCatchUp, throttleSnapshotChunks } from './pace.ts'
+import { encodeRows } from './row-stream.ts'
 
 /** Maximum of concurrent transfers; each holds about three chunks. */
 const TRANSFERS_MAX = 16

@@ -1,6 +1,6 @@
 // Refuses an arriving snapshot before it fills the disk. Its size is unknown until its end, so each chunk is checked.
 
-import { type Clock, DISK_USES } from '../../env/index.js'
+import { type Clock, DISK_USES } from '../../env/index.ts'
 
 /**
  * After a refusal, further snapshots are refused for this long, unless space is freed. Then one is tried again, since

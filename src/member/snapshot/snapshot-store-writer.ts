@@ -1,13 +1,13 @@
 // Writes an arriving snapshot into a store. A quorate member sends rows (row-stream.ts), which are written as they
 // come. An etcd member sends a bbolt file, which is converted only when complete, since its root pages may be anywhere.
 
-import type { AppliedPoint } from '../../core/apply/index.js'
-import type { ClusterId } from '../../base/index.js'
-import type { BackendView } from '../../env/index.js'
-import type { raftpb } from '../../proto/index.js'
-import { encodeRows, isRowStream } from './row-stream.js'
-import type { CheckChunkSpace } from './snapshot-space.js'
-import { type ReceivedStore, StoreBuild } from './store-build.js'
+import type { AppliedPoint } from '../../core/apply/index.ts'
+import type { ClusterId } from '../../base/index.ts'
+import type { BackendView } from '../../env/index.ts'
+import type { raftpb } from '../../proto/index.ts'
+import { encodeRows, isRowStream } from './row-stream.ts'
+import type { CheckChunkSpace } from './snapshot-space.ts'
+import { type ReceivedStore, StoreBuild } from './store-build.ts'
 
 /** An etcd database file while it arrives. */
 export interface IncomingDatabaseFile {

@@ -4,9 +4,9 @@
 // The key index is built at the same time. Reading all rows again at the end would occupy all cores, which other
 // members may share. If memory does not suffice for a second index, the server reopens to build it (installer.ts).
 
-import { poison } from '../../base/index.js'
-import { type AppliedPoint, CONSISTENT_INDEX } from '../../core/apply/index.js'
-import type { ClusterId } from '../../base/index.js'
+import { poison } from '../../base/index.ts'
+import { type AppliedPoint, CONSISTENT_INDEX } from '../../core/apply/index.ts'
+import type { ClusterId } from '../../base/index.ts'
 import type {
   Backend,
   BackendDirectories,
@@ -15,10 +15,10 @@ import type {
   Bucket,
   Logger,
   StoreDirectory,
-} from '../../env/index.js'
-import { IndexRebuilder } from '../../core/mvcc/index.js'
-import { MalformedRows, RowStreamReader } from './row-stream.js'
-import { type OpenStore, RECEIVED_INDEX, discardStore, isSamePoint, receivedPointOf } from './stores.js'
+} from '../../env/index.ts'
+import { IndexRebuilder } from '../../core/mvcc/index.ts'
+import { MalformedRows, RowStreamReader } from './row-stream.ts'
+import { type OpenStore, RECEIVED_INDEX, discardStore, isSamePoint, receivedPointOf } from './stores.ts'
 
 /** Size of a batch. Each one is synced, so that no long sync at the end delays the log. */
 const BATCH_BYTES = 1024 * 1024

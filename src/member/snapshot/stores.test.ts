@@ -1,11 +1,11 @@
 // Choice of the member's store at a start, when stores are corrupt or incomplete.
 import t from 'tap'
-import { index, term } from '../../base/index.js'
-import { type Backend, type BackendRow, silentLogger, StoreFileCorrupt, type StoreDirectory } from '../../env/index.js'
-import { MemoryBackend } from '#support/core/mvcc.js'
-import { matches, rejects } from '#support/match.js'
-import { appliedIndexOf, catchUpStore, logStartMax, openNewestStore, RECEIVED_INDEX } from './stores.js'
-import { appliedRows, MemoryDirectories } from '#support/member/snapshot.js'
+import { index, term } from '../../base/index.ts'
+import { type Backend, type BackendRow, silentLogger, StoreFileCorrupt, type StoreDirectory } from '../../env/index.ts'
+import { MemoryBackend } from '#support/core/mvcc.ts'
+import { matches, rejects } from '#support/match.ts'
+import { appliedIndexOf, catchUpStore, logStartMax, openNewestStore, RECEIVED_INDEX } from './stores.ts'
+import { appliedRows, MemoryDirectories } from '#support/member/snapshot.ts'
 
 const row: BackendRow = { bucket: 'lease', key: Buffer.from('l'), value: Buffer.from('v') }
 /** Like `appliedRows`, for a received store that is not completed. */

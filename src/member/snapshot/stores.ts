@@ -15,8 +15,8 @@
 // - If the log starts from a snapshot beyond that index, the other store holds that snapshot.
 // - Entries are applied only to the state that precedes them, so never to a store with RECEIVED_INDEX.
 
-import { type AppliedPoint, CONSISTENT_INDEX, readAppliedPoint } from '../../core/apply/index.js'
-import { EMPTY_BYTES, type Index, NO_INDEX } from '../../base/index.js'
+import { type AppliedPoint, CONSISTENT_INDEX, readAppliedPoint } from '../../core/apply/index.ts'
+import { EMPTY_BYTES, type Index, NO_INDEX } from '../../base/index.ts'
 import {
   type Backend,
   type BackendDirectories,
@@ -24,7 +24,7 @@ import {
   type Logger,
   StoreFileCorrupt,
   type StoreDirectory,
-} from '../../env/index.js'
+} from '../../env/index.ts'
 
 export interface OpenStore {
   readonly directory: StoreDirectory

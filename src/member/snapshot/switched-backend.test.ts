@@ -1,7 +1,7 @@
 import t from 'tap'
-import { MemoryBackend } from '#support/core/mvcc.js'
-import { matches } from '#support/match.js'
-import { SwitchedBackend } from './switched-backend.js'
+import { MemoryBackend } from '#support/core/mvcc.ts'
+import { matches } from '#support/match.ts'
+import { SwitchedBackend } from './switched-backend.ts'
 
 const EMPTY = new Uint8Array(0)
 const row = (key: string) => ({ bucket: 'key' as const, key: Buffer.from(key), value: Buffer.from(key) })

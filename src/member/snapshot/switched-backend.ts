@@ -7,8 +7,8 @@ import {
   type BackendView,
   type Bucket,
   fetchRow,
-} from '../../env/index.js'
-import { hintsOf } from '../../core/mvcc/index.js'
+} from '../../env/index.ts'
+import { hintsOf } from '../../core/mvcc/index.ts'
 
 /** A backend and the number of its running reads and writes. */
 class Usage {

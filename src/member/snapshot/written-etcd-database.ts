@@ -1,8 +1,8 @@
 // Writes a store as etcd's database into the data directory, so that etcd can start as this member; the WAL already has
 // etcd's format. The file is written under a temporary name, and replaces an older one only when it is durable.
 
-import { CONSISTENT_INDEX } from '../../core/apply/index.js'
-import { compareBytes } from '../../base/index.js'
+import { CONSISTENT_INDEX } from '../../core/apply/index.ts'
+import { compareBytes } from '../../base/index.ts'
 import {
   type BackendSlice,
   type BackendView,
@@ -11,11 +11,11 @@ import {
   type PlanDatabaseFile,
   type RowSource,
   replaceFile,
-} from '../../env/index.js'
-import { hintsOf } from '../../core/mvcc/index.js'
-import { SLICE_BYTES } from './client-snapshots.js'
-import { planEtcdFile } from './etcd-file.js'
-import { RECEIVED_INDEX } from './stores.js'
+} from '../../env/index.ts'
+import { hintsOf } from '../../core/mvcc/index.ts'
+import { SLICE_BYTES } from './client-snapshots.ts'
+import { planEtcdFile } from './etcd-file.ts'
+import { RECEIVED_INDEX } from './stores.ts'
 
 /** Bytes to read from the store at a time when there is no `pause`, because no other work has to run. */
 const UNPACED_SLICE_BYTES = 1024 * 1024

@@ -1,10 +1,10 @@
 import t from 'tap'
-import { type Index, type LeaseId, type Term, keyOf } from '../../base/index.js'
-import { RowBuffer, readAppliedPoint } from '../../core/apply/index.js'
-import type { BackendRow, BackendView } from '../../env/index.js'
-import { MemoryBackend, openStore } from '#support/core/mvcc.js'
-import { BackendCommitter, CommitFailed, type CommitPacing } from './backend-committer.js'
-import { HandClock } from '#support/env.js'
+import { type Index, type LeaseId, type Term, keyOf } from '../../base/index.ts'
+import { RowBuffer, readAppliedPoint } from '../../core/apply/index.ts'
+import type { BackendRow, BackendView } from '../../env/index.ts'
+import { MemoryBackend, openStore } from '#support/core/mvcc.ts'
+import { BackendCommitter, CommitFailed, type CommitPacing } from './backend-committer.ts'
+import { HandClock } from '#support/env.ts'
 
 /** A backend whose batches run until `finish` is called. */
 class SlowBackend extends MemoryBackend {

@@ -15,8 +15,8 @@
 // under the index 140, a restart would apply that half twice. A batch that falls due within a large entry is therefore
 // postponed to the end of that entry, and no batch follows one that has failed.
 
-import { asError, invariant } from '../../base/index.js'
-import { type AppliedPoint, type RowBuffer, type StateMachine, collectBatch } from '../../core/apply/index.js'
+import { asError, invariant } from '../../base/index.ts'
+import { type AppliedPoint, type RowBuffer, type StateMachine, collectBatch } from '../../core/apply/index.ts'
 import type {
   MemoryAllowance,
   Backend,
@@ -26,8 +26,8 @@ import type {
   LogSnapshot,
   Random,
   Timer,
-} from '../../env/index.js'
-import type { Store } from '../../core/mvcc/index.js'
+} from '../../env/index.ts'
+import type { Store } from '../../core/mvcc/index.ts'
 
 export interface CommitPacing {
   /** Longest time that applied changes stay in memory only, milliseconds (--backend-batch-interval). */

@@ -1,7 +1,7 @@
 import t from 'tap'
-import { matches, rejects } from '#support/match.js'
-import { type ClusterId, type MemberId, index, term } from '../../base/index.js'
-import { decodeMemberJson, raftpb } from '../../proto/index.js'
+import { matches, rejects } from '#support/match.ts'
+import { type ClusterId, type MemberId, index, term } from '../../base/index.ts'
+import { decodeMemberJson, raftpb } from '../../proto/index.ts'
 import {
   BootstrapFailed,
   type FirstStart,
@@ -9,9 +9,9 @@ import {
   initialMembers,
   recoveredCommit,
   startLog,
-} from './bootstrap.js'
-import { RequestIds } from '../inflight/request-ids.js'
-import { MemoryLogProvider } from '#support/member.js'
+} from './bootstrap.ts'
+import { RequestIds } from '../inflight/request-ids.ts'
+import { MemoryLogProvider } from '#support/member.ts'
 
 // Ids computed by a real etcd for these members.
 const THREE = [

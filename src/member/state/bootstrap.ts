@@ -11,10 +11,10 @@ import {
   hexId,
   index,
   term,
-} from '../../base/index.js'
-import type { LogEntry, LogHardState, LogProvider, LogStorage, PeerEndpoint, RecoveredLog } from '../../env/index.js'
-import { type MemberRecord, computeClusterId, computeMemberId, encodeMemberJson, raftpb } from '../../proto/index.js'
-import { confChange } from '../requests.js'
+} from '../../base/index.ts'
+import type { LogEntry, LogHardState, LogProvider, LogStorage, PeerEndpoint, RecoveredLog } from '../../env/index.ts'
+import { type MemberRecord, computeClusterId, computeMemberId, encodeMemberJson, raftpb } from '../../proto/index.ts'
+import { confChange } from '../requests.ts'
 
 export interface InitialMember {
   readonly name: string

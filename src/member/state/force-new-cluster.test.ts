@@ -1,12 +1,12 @@
 import t from 'tap'
-import { matches, rejects } from '#support/match.js'
-import { Membership, RowBuffer } from '../../core/apply/index.js'
-import { type ClusterId, EMPTY_BYTES, type MemberId, index, term } from '../../base/index.js'
-import { type LogEntry, silentLogger } from '../../env/index.js'
-import { encodeMemberJson, raftpb } from '../../proto/index.js'
-import { MemoryLog } from '#support/member.js'
-import type { OpenedMemberLog } from './bootstrap.js'
-import { forceNewCluster, withoutInterruptedForce } from './force-new-cluster.js'
+import { matches, rejects } from '#support/match.ts'
+import { Membership, RowBuffer } from '../../core/apply/index.ts'
+import { type ClusterId, EMPTY_BYTES, type MemberId, index, term } from '../../base/index.ts'
+import { type LogEntry, silentLogger } from '../../env/index.ts'
+import { encodeMemberJson, raftpb } from '../../proto/index.ts'
+import { MemoryLog } from '#support/member.ts'
+import type { OpenedMemberLog } from './bootstrap.ts'
+import { forceNewCluster, withoutInterruptedForce } from './force-new-cluster.ts'
 
 const OWN = 2n as MemberId
 const member = (id: number, isLearner = false) => ({

@@ -1,14 +1,14 @@
 // Recovery from a lost majority (--force-new-cluster): one member continues alone with its data. Changes that remove
 // all others are added to its log as committed entries, so that later starts find a cluster of one.
 
-import { Membership, RowBuffer, replayMembership } from '../../core/apply/index.js'
-import { EMPTY_BYTES, type Index, type MemberId, type Term, hexId, index, term } from '../../base/index.js'
-import { type LogEntry, type LogHardState, type Logger, silentLogger } from '../../env/index.js'
-import { type MemberRecord, encodeMemberJson, raftpb } from '../../proto/index.js'
-import { confChange } from '../requests.js'
-import { type OpenedMemberLog, recoveredCommit } from './bootstrap.js'
-import type { LoadedState } from './load-state.js'
-import { type LogEnd, logEndOf } from './log-end.js'
+import { Membership, RowBuffer, replayMembership } from '../../core/apply/index.ts'
+import { EMPTY_BYTES, type Index, type MemberId, type Term, hexId, index, term } from '../../base/index.ts'
+import { type LogEntry, type LogHardState, type Logger, silentLogger } from '../../env/index.ts'
+import { type MemberRecord, encodeMemberJson, raftpb } from '../../proto/index.ts'
+import { confChange } from '../requests.ts'
+import { type OpenedMemberLog, recoveredCommit } from './bootstrap.ts'
+import type { LoadedState } from './load-state.ts'
+import { type LogEnd, logEndOf } from './log-end.ts'
 
 /** Thrown when --force-new-cluster is used on a member that is not in its own membership. */
 class CannotStandAlone extends Error {

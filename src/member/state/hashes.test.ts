@@ -1,12 +1,12 @@
 import t from 'tap'
-import { commit, key, MemoryBackend, openStore, value } from '#support/core/mvcc.js'
-import { HandClock } from '#support/env.js'
-import { matches, rejects } from '#support/match.js'
-import { NO_LEASE } from '../../base/index.js'
-import { noMetrics } from '../../env/index.js'
-import { errors } from '../../proto/index.js'
-import type { CapturedState } from './backend-committer.js'
-import { Hashes } from './hashes.js'
+import { commit, key, MemoryBackend, openStore, value } from '#support/core/mvcc.ts'
+import { HandClock } from '#support/env.ts'
+import { matches, rejects } from '#support/match.ts'
+import { NO_LEASE } from '../../base/index.ts'
+import { noMetrics } from '../../env/index.ts'
+import { errors } from '../../proto/index.ts'
+import type { CapturedState } from './backend-committer.ts'
+import { Hashes } from './hashes.ts'
 
 /** Each scan waits in `held` until the test lets it go on, or fails it. */
 const setUp = async () => {

@@ -3,12 +3,12 @@
 // A scan holds several MiB of rows, so a few dozen at once would exceed a small memory limit. Clients therefore get one
 // scan of each kind at a time. More would not be faster, since all scans share one thread.
 
-import { SerialQueue } from '../../base/index.js'
-import { type Clock, type Histogram, type Metrics, exponentialBuckets } from '../../env/index.js'
-import { type Store, hashBackend } from '../../core/mvcc/index.js'
-import { errors } from '../../proto/index.js'
-import type { HashKvResponse } from '../api.js'
-import type { BackendCommitter } from './backend-committer.js'
+import { SerialQueue } from '../../base/index.ts'
+import { type Clock, type Histogram, type Metrics, exponentialBuckets } from '../../env/index.ts'
+import { type Store, hashBackend } from '../../core/mvcc/index.ts'
+import { errors } from '../../proto/index.ts'
+import type { HashKvResponse } from '../api.ts'
+import type { BackendCommitter } from './backend-committer.ts'
 
 export class Hashes {
   readonly #clock: Clock

@@ -1,11 +1,11 @@
 // Loads the state machine from the backend, at the backend's applied index.
 
-import { AlarmSet, type AppliedPoint, Membership, RowBuffer, readAppliedPoint } from '../../core/apply/index.js'
-import { AuthStore } from '../../core/auth/index.js'
-import { EMPTY_BYTES, NO_INDEX, NO_TERM, asError, isLowerVersion } from '../../base/index.js'
-import type { Backend, BackendSlice, Bucket, Clock, Logger, Metrics } from '../../env/index.js'
-import { CHECKPOINT_INTERVAL_MS, Lessor } from '../../core/lease/index.js'
-import { type CompactionObserver, type IndexRebuilder, Store, type StoreOptions } from '../../core/mvcc/index.js'
+import { AlarmSet, type AppliedPoint, Membership, RowBuffer, readAppliedPoint } from '../../core/apply/index.ts'
+import { AuthStore } from '../../core/auth/index.ts'
+import { EMPTY_BYTES, NO_INDEX, NO_TERM, asError, isLowerVersion } from '../../base/index.ts'
+import type { Backend, BackendSlice, Bucket, Clock, Logger, Metrics } from '../../env/index.ts'
+import { CHECKPOINT_INTERVAL_MS, Lessor } from '../../core/lease/index.ts'
+import { type CompactionObserver, type IndexRebuilder, Store, type StoreOptions } from '../../core/mvcc/index.ts'
 
 export interface LoadedState {
   readonly applied: AppliedPoint

@@ -1,7 +1,7 @@
 // Compares the ends of two logs. After --force-new-cluster, this tells whether the surviving member has every write
 // that a removed member may have acknowledged.
 
-import type { RecoveredLog } from '../../env/index.js'
+import type { RecoveredLog } from '../../env/index.ts'
 
 export interface LogEnd {
   /** Index and term of the last entry. */

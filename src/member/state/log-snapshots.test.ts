@@ -1,13 +1,13 @@
 import t from 'tap'
-import { NO_MEMBER, type MemberId, index, term } from '../../base/index.js'
-import { silentLogger } from '../../env/index.js'
-import { etcdserverpb } from '../../proto/index.js'
-import { CommitFailed } from './backend-committer.js'
-import { LogRetention } from '../consensus/log-retention.js'
-import { LogSnapshots } from './log-snapshots.js'
-import { MemoryLog } from '#support/member.js'
-import { HandClock } from '#support/env.js'
-import { matches } from '#support/match.js'
+import { NO_MEMBER, type MemberId, index, term } from '../../base/index.ts'
+import { silentLogger } from '../../env/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
+import { CommitFailed } from './backend-committer.ts'
+import { LogRetention } from '../consensus/log-retention.ts'
+import { LogSnapshots } from './log-snapshots.ts'
+import { MemoryLog } from '#support/member.ts'
+import { HandClock } from '#support/env.ts'
+import { matches } from '#support/match.ts'
 
 const conf = (...voters: bigint[]) => ({
   voters: voters as MemberId[],

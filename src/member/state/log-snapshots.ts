@@ -1,9 +1,9 @@
 // Keeps the log on disk short: after enough entries, records that the backend holds everything up to the applied index,
 // and releases older segments.
 
-import { type Index, type MemberId, index as toIndex, asError, errorCode, hexId } from '../../base/index.js'
-import type { Backend, LogSnapshot, LogStorage, Logger } from '../../env/index.js'
-import { type BackendCommitter, CommitFailed } from './backend-committer.js'
+import { type Index, type MemberId, index as toIndex, asError, errorCode, hexId } from '../../base/index.ts'
+import type { Backend, LogSnapshot, LogStorage, Logger } from '../../env/index.ts'
+import { type BackendCommitter, CommitFailed } from './backend-committer.ts'
 
 export interface SnapshotPolicy {
   /** Entries applied since the last snapshot that trigger the next (--snapshot-count). */

@@ -1,9 +1,9 @@
 import t from 'tap'
-import { seededRandom, seedsToRun } from '#support/base.js'
-import { EARLIER_HISTORY, clusterId, index, memberId, term } from '../../base/index.js'
-import { type WitnessRecord, drawRecordNumber } from '../../core/raft/index.js'
-import { decodeRecord, encodeRecord } from './record.js'
-import { decodeTicket, encodeTicket } from './ticket.js'
+import { seededRandom, seedsToRun } from '#support/base.ts'
+import { EARLIER_HISTORY, clusterId, index, memberId, term } from '../../base/index.ts'
+import { type WitnessRecord, drawRecordNumber } from '../../core/raft/index.ts'
+import { decodeRecord, encodeRecord } from './record.ts'
+import { decodeTicket, encodeTicket } from './ticket.ts'
 
 const ODD_VALUES = [null, -1, 0.5, 2 ** 53, '', 'FF', '0x1', 'f'.repeat(17), [], {}, true]
 

@@ -18,9 +18,9 @@ import {
   parseFields,
   parseHistoryName,
   term,
-} from '../../base/index.js'
-import { type RecordRead, type WitnessRecord, drawRecordNumber } from '../../core/raft/index.js'
-import type { Random, WitnessStore } from '../../env/index.js'
+} from '../../base/index.ts'
+import { type RecordRead, type WitnessRecord, drawRecordNumber } from '../../core/raft/index.ts'
+import type { Random, WitnessStore } from '../../env/index.ts'
 
 const RECORD = 'witness'
 const FORMAT = 1

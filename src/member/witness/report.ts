@@ -1,15 +1,15 @@
 // Tells operators whether the witness protects this member: in the log, in metrics, and at /quorate/journal.
 
-import { type MemberId, hexId } from '../../base/index.js'
-import type { Membership } from '../../core/apply/index.js'
+import { type MemberId, hexId } from '../../base/index.ts'
+import type { Membership } from '../../core/apply/index.ts'
 import {
   ABANDONED_MS,
   type ClaimCause,
   type RaftEvent,
   type RawNode,
   type WitnessState,
-} from '../../core/raft/index.js'
-import type { EventHistory, Logger, Metrics } from '../../env/index.js'
+} from '../../core/raft/index.ts'
+import type { EventHistory, Logger, Metrics } from '../../env/index.ts'
 
 /** Time for which a member may be unprotected without a warning, as it is after each start and change of members. */
 const GRACE_MS = 5000

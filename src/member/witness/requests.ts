@@ -1,12 +1,12 @@
 // Does the I/O for the witness's rules (core/raft/witness.ts): reads and swaps the record, and stores the ticket.
 
-import { type MemberId, SerialQueue, errorText, hexId, untilAborted } from '../../base/index.js'
-import type { Ticket, WitnessRequest, WitnessResponse } from '../../core/raft/index.js'
-import type { Clock, LogStorage, Random, WitnessStore } from '../../env/index.js'
-import { readRecord, swapRecord } from './record.js'
-import { StoreCheck } from './store-check.js'
-import { type TicketStorage, encodeTicket } from './ticket.js'
-import { WriteTurns } from './write-turns.js'
+import { type MemberId, SerialQueue, errorText, hexId, untilAborted } from '../../base/index.ts'
+import type { Ticket, WitnessRequest, WitnessResponse } from '../../core/raft/index.ts'
+import type { Clock, LogStorage, Random, WitnessStore } from '../../env/index.ts'
+import { readRecord, swapRecord } from './record.ts'
+import { StoreCheck } from './store-check.ts'
+import { type TicketStorage, encodeTicket } from './ticket.ts'
+import { WriteTurns } from './write-turns.ts'
 
 export interface WitnessRequestsParts {
   readonly self: MemberId

@@ -1,9 +1,9 @@
 import t from 'tap'
-import { seededRandom, seedsToRun } from '#support/base.js'
-import { HandClock } from '#support/env.js'
-import { rejects } from '#support/match.js'
-import { type Clock, type StoredObject, type WitnessStore, sleep } from '../../env/index.js'
-import { StoreCheck } from './store-check.js'
+import { seededRandom, seedsToRun } from '#support/base.ts'
+import { HandClock } from '#support/env.ts'
+import { rejects } from '#support/match.ts'
+import { type Clock, type StoredObject, type WitnessStore, sleep } from '../../env/index.ts'
+import { StoreCheck } from './store-check.ts'
 
 const ALL = { tag: true, absence: true }
 

@@ -11,10 +11,10 @@
 // The check has its own timeouts, and keeps what it has learnt when a request fails. Within the time of one request to
 // the witness, it would never end on a store that is distant or limits its rate.
 
-import { errorText } from '../../base/index.js'
-import { drawRecordNumber } from '../../core/raft/index.js'
-import { type Clock, type Random, RateLimited, type WitnessStore, retry } from '../../env/index.js'
-import { WriteTurns } from './write-turns.js'
+import { errorText } from '../../base/index.ts'
+import { drawRecordNumber } from '../../core/raft/index.ts'
+import { type Clock, type Random, RateLimited, type WitnessStore, retry } from '../../env/index.ts'
+import { WriteTurns } from './write-turns.ts'
 
 /** A store in which 9 % of the rival writes also succeed passes one race in 2, and all races in 1 of 700 checks. */
 const WRITERS = 8

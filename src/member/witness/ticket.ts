@@ -1,8 +1,8 @@
 // A member's ticket for the witness, as it is stored: one line of JSON.
 
-import { type MemberId, hexId, index, isHexId, memberId, parseFields } from '../../base/index.js'
-import type { Ticket } from '../../core/raft/index.js'
-import { isCount } from './record.js'
+import { type MemberId, hexId, index, isHexId, memberId, parseFields } from '../../base/index.ts'
+import type { Ticket } from '../../core/raft/index.ts'
+import { isCount } from './record.ts'
 
 /** Holds the bytes of one ticket. Both calls are durable when they resolve, and never overlap. */
 export interface TicketStorage {

@@ -1,6 +1,6 @@
 // Spaces the writes of one object, for stores that allow one a second, such as Cloudflare R2.
 
-import { type Clock, RateLimited, sleep } from '../../env/index.js'
+import { type Clock, RateLimited, sleep } from '../../env/index.ts'
 
 /** A second, and a margin for the store's way of counting it. */
 const TURN_MS = 1100

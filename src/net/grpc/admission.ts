@@ -1,11 +1,11 @@
 // Checks a request's headers before its method is looked up. The order is grpc-go's, so that the errors are the same.
 
-import { type ParseResult, parseFailure, parseSuccess } from '../../base/index.js'
-import type { Status } from '../../env/index.js'
-import { grpcStatuses } from './grpc-text.js'
-import { quoteHeaderValue } from './header-text.js'
-import { corruptBase64At } from '../hpack/index.js'
-import type { Http2Request } from '../http2/index.js'
+import { type ParseResult, parseFailure, parseSuccess } from '../../base/index.ts'
+import type { Status } from '../../env/index.ts'
+import { grpcStatuses } from './grpc-text.ts'
+import { quoteHeaderValue } from './header-text.ts'
+import { corruptBase64At } from '../hpack/index.ts'
+import type { Http2Request } from '../http2/index.ts'
 
 export interface RequestRefusal {
   readonly httpStatus: number

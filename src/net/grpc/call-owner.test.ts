@@ -3,7 +3,7 @@
 import http2 from 'node:http2'
 import { gzipSync } from 'node:zlib'
 import t from 'tap'
-import { until } from '#support/base.js'
+import { until } from '#support/base.ts'
 import {
   type CallGate,
   Code,
@@ -11,10 +11,10 @@ import {
   type MethodInfo,
   type RequestWatcher,
   type WatchedCall,
-} from '../../env/index.js'
-import { HandClock } from '#support/env.js'
-import { matches } from '#support/match.js'
-import { chat, count, ended, framed, path, say, serve } from '#support/net.js'
+} from '../../env/index.ts'
+import { HandClock } from '#support/env.ts'
+import { matches } from '#support/match.ts'
+import { chat, count, ended, framed, path, say, serve } from '#support/net.ts'
 
 t.test('the gate refuses calls, and may end streams later', async (t) => {
   const refusal = { code: Code.unavailable, message: 'etcdserver: no leader' }

@@ -4,8 +4,8 @@
 // stages: first the service ends it, and the status follows when all sources are sent. In between, a deadline or a
 // shutdown can still cut the call short, and metrics count it as open.
 
-import { type Endpoint, type Invoker, type LargeRequestLimiter, NOT_STARTED } from '../../api/invoker/index.js'
-import { poison, EMPTY_BYTES, type KeepLent, type LentBytes } from '../../base/index.js'
+import { type Endpoint, type Invoker, type LargeRequestLimiter, NOT_STARTED } from '../../api/invoker/index.ts'
+import { poison, EMPTY_BYTES, type KeepLent, type LentBytes } from '../../base/index.ts'
 import {
   type MemoryAllowance,
   ANONYMOUS,
@@ -21,15 +21,15 @@ import {
   type Status,
   type TaskQueue,
   type MessageSource,
-} from '../../env/index.js'
-import { grpcStatuses } from './grpc-text.js'
-import { writeUint32 } from '../http2/protocol.js'
-import type { Body } from '../http2/stream.js'
-import { Http2Error, type Http2Stream, type Http2Request, type StreamReader, sizeOfBody } from '../http2/index.js'
-import { RESPONSE_FIELDS, failureFields, trailersOf } from './response-fields.js'
-import { Deadline, type DeadlineOwner, type Deadlines } from './deadlines.js'
-import { MESSAGE_HEAD_BYTES, isStatus, decompressMessage } from './framing.js'
-import { GRPC_LIMITS } from './limits.js'
+} from '../../env/index.ts'
+import { grpcStatuses } from './grpc-text.ts'
+import { writeUint32 } from '../http2/protocol.ts'
+import type { Body } from '../http2/stream.ts'
+import { Http2Error, type Http2Stream, type Http2Request, type StreamReader, sizeOfBody } from '../http2/index.ts'
+import { RESPONSE_FIELDS, failureFields, trailersOf } from './response-fields.ts'
+import { Deadline, type DeadlineOwner, type Deadlines } from './deadlines.ts'
+import { MESSAGE_HEAD_BYTES, isStatus, decompressMessage } from './framing.ts'
+import { GRPC_LIMITS } from './limits.ts'
 
 /** State shared by all calls of a server. */
 export interface ServerContext {

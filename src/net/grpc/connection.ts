@@ -2,28 +2,28 @@
 
 import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
-import { isUnary } from '../../api/invoker/index.js'
-import type { CallMetadata, Status, Timer } from '../../env/index.js'
-import type { GrpcServerOptions } from '../grpc-server.js'
-import { checkGrpcHeaders } from './admission.js'
-import { grpcStatuses } from './grpc-text.js'
+import { isUnary } from '../../api/invoker/index.ts'
+import type { CallMetadata, Status, Timer } from '../../env/index.ts'
+import type { GrpcServerOptions } from '../grpc-server.ts'
+import { checkGrpcHeaders } from './admission.ts'
+import { grpcStatuses } from './grpc-text.ts'
 import {
   type ConnectionOwner,
   Http2Connection,
   type Http2Stream,
   type Http2Request,
   type IoBatcher,
-} from '../http2/index.js'
-import { PingPolicy } from './ping-policy.js'
-import { failureFields } from './response-fields.js'
-import { BaseCall, type ConnectionContext, type ServerContext } from './call.js'
-import { isKnownEncoding } from './framing.js'
-import type { HttpBridge } from './http-bridge.js'
-import { GRPC_LIMITS } from './limits.js'
-import { FieldMetadata } from './metadata.js'
-import type { InitialWindowTuner } from './initial-window-tuner.js'
-import { StreamRpc } from './stream-call.js'
-import { UnaryRpc } from './unary-call.js'
+} from '../http2/index.ts'
+import { PingPolicy } from './ping-policy.ts'
+import { failureFields } from './response-fields.ts'
+import { BaseCall, type ConnectionContext, type ServerContext } from './call.ts'
+import { isKnownEncoding } from './framing.ts'
+import type { HttpBridge } from './http-bridge.ts'
+import { GRPC_LIMITS } from './limits.ts'
+import { FieldMetadata } from './metadata.ts'
+import type { InitialWindowTuner } from './initial-window-tuner.ts'
+import { StreamRpc } from './stream-call.ts'
+import { UnaryRpc } from './unary-call.ts'
 
 export interface ConnectionSetup {
   readonly socket: Socket

@@ -1,8 +1,8 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { HandClock } from '#support/env.js'
-import { Deadline, Deadlines } from './deadlines.js'
-import { GRPC_LIMITS } from './limits.js'
+import { seededRandom } from '#support/base.ts'
+import { HandClock } from '#support/env.ts'
+import { Deadline, Deadlines } from './deadlines.ts'
+import { GRPC_LIMITS } from './limits.ts'
 
 t.test('deadlines fire soon after their time, never early, and independently of each other', async (t) => {
   const random = seededRandom().below

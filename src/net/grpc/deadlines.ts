@@ -1,7 +1,7 @@
 // A timing wheel for the deadlines of all calls of a server. It needs one timer, and adds and removes in constant time.
 
-import { type Clock, type Timer, type TaskQueue, schedulerOf } from '../../env/index.js'
-import { GRPC_LIMITS } from './limits.js'
+import { type Clock, type Timer, type TaskQueue, schedulerOf } from '../../env/index.ts'
+import { GRPC_LIMITS } from './limits.ts'
 
 const TICK_MS = GRPC_LIMITS.deadlineTickMs
 /** Number of slots in the wheel. A deadline more than one rotation (10 s) away stays in its slot until it is due. */

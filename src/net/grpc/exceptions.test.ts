@@ -1,9 +1,9 @@
 import t from 'tap'
-import { throws } from '#support/match.js'
-import { Bench, type Message } from '#support/net/grpc.js'
-import { framed } from '#support/net.js'
-import { Invoker } from '../../api/invoker/index.js'
-import { type Codec, Code, type Edge, asFatal, isFatal, streamMethod, unaryMethod } from '../../env/index.js'
+import { throws } from '#support/match.ts'
+import { Bench, type Message } from '#support/net/grpc.ts'
+import { framed } from '#support/net.ts'
+import { Invoker } from '../../api/invoker/index.ts'
+import { type Codec, Code, type Edge, asFatal, isFatal, streamMethod, unaryMethod } from '../../env/index.ts'
 
 const [FINE, BAD_REQUEST, BAD_RESPONSE, BAD_SERVICE, BAD_STATE] = [1, 2, 3, 4, 5]
 const failAt = (bytes: Uint8Array, trigger: number): Uint8Array => {

@@ -1,9 +1,9 @@
 import t from 'tap'
 import { gzipSync } from 'node:zlib'
-import { framed } from '#support/net.js'
-import { percentEncodeStatus } from './response-fields.js'
-import { MessageReader, isStatus, decompressMessage } from './framing.js'
-import { GRPC_LIMITS } from './limits.js'
+import { framed } from '#support/net.ts'
+import { percentEncodeStatus } from './response-fields.ts'
+import { MessageReader, isStatus, decompressMessage } from './framing.ts'
+import { GRPC_LIMITS } from './limits.ts'
 
 t.test('reads complete messages from bytes cut anywhere', async (t) => {
   const messages = [0, 1, 5, 100, 70_000, 3, 16_384].map((length, i) => Buffer.alloc(length, `${i}`))

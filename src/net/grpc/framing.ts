@@ -1,10 +1,10 @@
 // Reads messages from body bytes. Each has a flag byte (1: compressed), four bytes of length, and the data.
 
 import { gunzipSync } from 'node:zlib'
-import { EMPTY_BYTES, errorCode, copyLent, type KeepLent, keepLent, type LentBytes } from '../../base/index.js'
-import { Code, type Status } from '../../env/index.js'
-import { grpcStatuses } from './grpc-text.js'
-import { readUint32 } from '../http2/protocol.js'
+import { EMPTY_BYTES, errorCode, copyLent, type KeepLent, keepLent, type LentBytes } from '../../base/index.ts'
+import { Code, type Status } from '../../env/index.ts'
+import { grpcStatuses } from './grpc-text.ts'
+import { readUint32 } from '../http2/protocol.ts'
 
 export const MESSAGE_HEAD_BYTES = 5
 /** Smallest initial buffer for a message that arrives in several pieces, unless the message itself is smaller. */

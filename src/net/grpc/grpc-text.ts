@@ -1,7 +1,7 @@
 // Statuses that the gRPC server itself returns, with the texts of grpc-go, which clients of etcd see.
 
-import { Code, type Status } from '../../env/index.js'
-import { quoteHeaderValue, headerText } from './header-text.js'
+import { Code, type Status } from '../../env/index.ts'
+import { quoteHeaderValue, headerText } from './header-text.ts'
 
 const status = (code: Code, message: string): Status => ({ code, message })
 

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { quoteHeaderValue, headerText } from './header-text.js'
+import { quoteHeaderValue, headerText } from './header-text.ts'
 
 const latin1 = (text: string): string => Buffer.from(text, 'utf8').toString('latin1')
 

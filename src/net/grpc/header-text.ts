@@ -1,6 +1,6 @@
 // Decodes header values. They arrive with one code unit per byte; by convention the bytes are UTF-8.
 
-import { quotedCharacter } from '../../base/index.js'
+import { quotedCharacter } from '../../base/index.ts'
 
 /** Replaces invalid UTF-8 by U+FFFD. */
 export function headerText(value: string): string {

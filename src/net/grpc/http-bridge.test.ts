@@ -6,10 +6,10 @@ import type { AddressInfo } from 'node:net'
 import { buffer } from 'node:stream/consumers'
 import { type TlsOptions, createServer } from 'node:tls'
 import t, { type Test } from 'tap'
-import { until } from '#support/base.js'
-import type { RequestListener } from '../grpc-server.js'
-import { grpcOptions } from '#support/net.js'
-import { createGrpcServer } from './server.js'
+import { until } from '#support/base.ts'
+import type { RequestListener } from '../grpc-server.ts'
+import { grpcOptions } from '#support/net.ts'
+import { createGrpcServer } from './server.ts'
 
 /** Only connections with TLS reach the bridge. A shared key needs no certificate. */
 const TLS = { ciphers: 'PSK-AES128-GCM-SHA256', maxVersion: 'TLSv1.2', ALPNProtocols: ['h2'] } satisfies TlsOptions

@@ -4,14 +4,14 @@
 
 import { type IncomingMessage, type Server, request as httpRequest } from 'node:http'
 import { Duplex } from 'node:stream'
-import { EMPTY_BYTES, errorCode, keepLent, type LentBytes } from '../../base/index.js'
-import type { Edge } from '../../env/index.js'
-import { PreparedField } from '../hpack/index.js'
-import { createAnyMethodServer } from '../any-method.js'
-import type { RequestListener } from '../grpc-server.js'
-import { guardEvents, guardRequests, guardSocket } from '../guards.js'
-import { Http2Error } from '../http2/protocol.js'
-import type { Http2Stream, Http2Request, StreamReader } from '../http2/index.js'
+import { EMPTY_BYTES, errorCode, keepLent, type LentBytes } from '../../base/index.ts'
+import type { Edge } from '../../env/index.ts'
+import { PreparedField } from '../hpack/index.ts'
+import { createAnyMethodServer } from '../any-method.ts'
+import type { RequestListener } from '../grpc-server.ts'
+import { guardEvents, guardRequests, guardSocket } from '../guards.ts'
+import { Http2Error } from '../http2/protocol.ts'
+import type { Http2Stream, Http2Request, StreamReader } from '../http2/index.ts'
 
 /** Maximum of response bytes queued at a stream before its handler has to wait. */
 const QUEUED_BYTES_MAX = 256 * 1024

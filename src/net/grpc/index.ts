@@ -1,1 +1,1 @@
-export { createGrpcServer } from './server.js'
+export { createGrpcServer } from './server.ts'

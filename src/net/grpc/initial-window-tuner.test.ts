@@ -1,9 +1,9 @@
 import t from 'tap'
-import { framed } from '#support/net.js'
-import { Bench, type Exchange, MemoryClient, OPEN_WINDOW } from '#support/net/grpc.js'
-import { frame } from '#support/net/http2.js'
-import { HTTP2_LIMITS } from '../http2/index.js'
-import { GRPC_LIMITS } from './limits.js'
+import { framed } from '#support/net.ts'
+import { Bench, type Exchange, MemoryClient, OPEN_WINDOW } from '#support/net/grpc.ts'
+import { frame } from '#support/net/http2.ts'
+import { HTTP2_LIMITS } from '../http2/index.ts'
+import { GRPC_LIMITS } from './limits.ts'
 
 const MIB = 2 ** 20
 const LOAN_BYTES = HTTP2_LIMITS.connectionWindowBytes

@@ -10,10 +10,10 @@
 // Rejected: counting only one request per connection. A burst would then exceed the limit and be refused, whereas with
 // a small window it only waits.
 
-import type { MemoryAllowance } from '../../env/index.js'
-import { HTTP2_LIMITS, type StreamWindows } from '../http2/index.js'
-import { MESSAGE_HEAD_BYTES } from './framing.js'
-import { GRPC_LIMITS } from './limits.js'
+import type { MemoryAllowance } from '../../env/index.ts'
+import { HTTP2_LIMITS, type StreamWindows } from '../http2/index.ts'
+import { MESSAGE_HEAD_BYTES } from './framing.ts'
+import { GRPC_LIMITS } from './limits.ts'
 
 const LOAN_BYTES = HTTP2_LIMITS.connectionWindowBytes
 

@@ -1,11 +1,11 @@
 import { gzipSync } from 'node:zlib'
 import t from 'tap'
-import { framed } from '#support/net.js'
-import { Bench } from '#support/net/grpc.js'
-import { frame } from '#support/net/http2.js'
-import { UPLOAD_MS } from '../../api/invoker/index.js'
-import type { GrpcServerOptions } from '../grpc-server.js'
-import { GRPC_LIMITS } from './limits.js'
+import { framed } from '#support/net.ts'
+import { Bench } from '#support/net/grpc.ts'
+import { frame } from '#support/net/http2.ts'
+import { UPLOAD_MS } from '../../api/invoker/index.ts'
+import type { GrpcServerOptions } from '../grpc-server.ts'
+import { GRPC_LIMITS } from './limits.ts'
 
 const PIECE_BYTES = 16_000
 

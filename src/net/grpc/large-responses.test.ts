@@ -2,13 +2,13 @@
 
 import { gzipSync } from 'node:zlib'
 import t from 'tap'
-import { seededRandom, seedsToRun } from '#support/base.js'
-import { ProbeSource } from '#support/api/invoker.js'
-import { Code, joinParts, TURN_MS } from '../../env/index.js'
-import { Http2Error, HTTP2_LIMITS } from '../http2/index.js'
-import { frame } from '#support/net/http2.js'
-import { framed } from '#support/net.js'
-import { Bench, type Exchange, MemoryClient, OPEN_WINDOW } from '#support/net/grpc.js'
+import { seededRandom, seedsToRun } from '#support/base.ts'
+import { ProbeSource } from '#support/api/invoker.ts'
+import { Code, joinParts, TURN_MS } from '../../env/index.ts'
+import { Http2Error, HTTP2_LIMITS } from '../http2/index.ts'
+import { frame } from '#support/net/http2.ts'
+import { framed } from '#support/net.ts'
+import { Bench, type Exchange, MemoryClient, OPEN_WINDOW } from '#support/net/grpc.ts'
 
 const MIB = 1024 * 1024
 const PULL_BYTES = 128 * 1024

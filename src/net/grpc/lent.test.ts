@@ -1,12 +1,12 @@
 import t from 'tap'
-import { until } from '#support/base.js'
-import { HandClock } from '#support/env.js'
-import { chat, framed, serve } from '#support/net.js'
-import { Bench } from '#support/net/grpc.js'
-import { frame, literal, POST } from '#support/net/http2.js'
-import { Invoker } from '../../api/invoker/index.js'
-import { type Codec, type StreamCall, streamMethod, unaryMethod } from '../../env/index.js'
-import { HTTP2_LIMITS } from '../http2/index.js'
+import { until } from '#support/base.ts'
+import { HandClock } from '#support/env.ts'
+import { chat, framed, serve } from '#support/net.ts'
+import { Bench } from '#support/net/grpc.ts'
+import { frame, literal, POST } from '#support/net/http2.ts'
+import { Invoker } from '../../api/invoker/index.ts'
+import { type Codec, type StreamCall, streamMethod, unaryMethod } from '../../env/index.ts'
+import { HTTP2_LIMITS } from '../http2/index.ts'
 
 t.test('a lent message is sent at once or refused, and never overtakes another', async (t) => {
   const served = await serve()

@@ -1,8 +1,8 @@
 // Request metadata from header fields.
 
-import type { CallMetadata } from '../../env/index.js'
-import { headerText } from './header-text.js'
-import type { HeaderField } from '../hpack/index.js'
+import type { CallMetadata } from '../../env/index.ts'
+import { headerText } from './header-text.ts'
+import type { HeaderField } from '../hpack/index.ts'
 
 export class FieldMetadata implements CallMetadata {
   readonly fields: readonly HeaderField[]

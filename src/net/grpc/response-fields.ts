@@ -1,8 +1,8 @@
 // Header blocks of responses. Repeated fields are prepared once.
 
-import { Code, type Status } from '../../env/index.js'
-import { PreparedField } from '../hpack/index.js'
-import { GRPC_LIMITS } from './limits.js'
+import { Code, type Status } from '../../env/index.ts'
+import { PreparedField } from '../hpack/index.ts'
+import { GRPC_LIMITS } from './limits.ts'
 
 const STATUS_200 = new PreparedField(':status', '200')
 const CONTENT_TYPE = new PreparedField('content-type', 'application/grpc', true)

@@ -5,11 +5,11 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import t from 'tap'
-import { seededRandom, until } from '#support/base.js'
-import { HandClock } from '#support/env.js'
-import { HTTP2_LIMITS } from '../http2/limits.js'
-import { RawClient, frame, hex, literal, setting, uint32 } from '#support/net/http2.js'
-import { framed, path, say, serve } from '#support/net.js'
+import { seededRandom, until } from '#support/base.ts'
+import { HandClock } from '#support/env.ts'
+import { HTTP2_LIMITS } from '../http2/limits.ts'
+import { RawClient, frame, hex, literal, setting, uint32 } from '#support/net/http2.ts'
+import { framed, path, say, serve } from '#support/net.ts'
 
 const CONNECTIONS = Number(process.env.FUZZ_CONNECTIONS ?? 1000)
 const BYTES = Number(process.env.FUZZ_BYTES ?? 500_000)

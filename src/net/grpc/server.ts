@@ -1,17 +1,17 @@
 // The gRPC server: manages its connections and closes them together.
 
-import { LargeRequestLimiter } from '../../api/invoker/index.js'
+import { LargeRequestLimiter } from '../../api/invoker/index.ts'
 import type { Socket } from 'node:net'
-import type { Timer } from '../../env/index.js'
-import type { GrpcServer, GrpcServerOptions } from '../grpc-server.js'
-import { HTTP2_LIMITS, ResponseMemoryBudget, IoBatcher } from '../http2/index.js'
-import type { ServerContext } from './call.js'
-import { onDistrusted } from '../tls/open-connections.js'
-import { GrpcConnection } from './connection.js'
-import { Deadlines } from './deadlines.js'
-import { HttpBridge } from './http-bridge.js'
-import { GRPC_LIMITS } from './limits.js'
-import { InitialWindowTuner } from './initial-window-tuner.js'
+import type { Timer } from '../../env/index.ts'
+import type { GrpcServer, GrpcServerOptions } from '../grpc-server.ts'
+import { HTTP2_LIMITS, ResponseMemoryBudget, IoBatcher } from '../http2/index.ts'
+import type { ServerContext } from './call.ts'
+import { onDistrusted } from '../tls/open-connections.ts'
+import { GrpcConnection } from './connection.ts'
+import { Deadlines } from './deadlines.ts'
+import { HttpBridge } from './http-bridge.ts'
+import { GRPC_LIMITS } from './limits.ts'
+import { InitialWindowTuner } from './initial-window-tuner.ts'
 
 export function createGrpcServer(options: GrpcServerOptions): GrpcServer {
   return new OwnGrpcServer(options)

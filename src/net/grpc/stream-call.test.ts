@@ -1,9 +1,9 @@
 import t from 'tap'
-import { HandClock } from '#support/env.js'
-import { framed } from '#support/net.js'
-import { Bench } from '#support/net/grpc.js'
-import { Invoker } from '../../api/invoker/index.js'
-import { ANONYMOUS, type Codec, streamMethod } from '../../env/index.js'
+import { HandClock } from '#support/env.ts'
+import { framed } from '#support/net.ts'
+import { Bench } from '#support/net/grpc.ts'
+import { Invoker } from '../../api/invoker/index.ts'
+import { ANONYMOUS, type Codec, streamMethod } from '../../env/index.ts'
 
 const BYTE: Codec<number> = { decode: (bytes, start = 0) => bytes[start]!, encode: (byte) => Buffer.of(byte) }
 

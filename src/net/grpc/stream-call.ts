@@ -1,13 +1,13 @@
 // A call with a stream of responses, and often of requests.
 
-import { keepLent, type LentBytes } from '../../base/index.js'
-import type { AdapterStreamCall, StreamEndpoint } from '../../api/invoker/index.js'
-import type { CancelCause, Status, StreamHandler, StreamMethod, Steps } from '../../env/index.js'
-import { grpcStatuses } from './grpc-text.js'
-import type { Http2Stream, Http2Request } from '../http2/index.js'
-import { BaseCall, type ConnectionContext } from './call.js'
-import { MessageReader } from './framing.js'
-import { GRPC_LIMITS } from './limits.js'
+import { keepLent, type LentBytes } from '../../base/index.ts'
+import type { AdapterStreamCall, StreamEndpoint } from '../../api/invoker/index.ts'
+import type { CancelCause, Status, StreamHandler, StreamMethod, Steps } from '../../env/index.ts'
+import { grpcStatuses } from './grpc-text.ts'
+import type { Http2Stream, Http2Request } from '../http2/index.ts'
+import { BaseCall, type ConnectionContext } from './call.ts'
+import { MessageReader } from './framing.ts'
+import { GRPC_LIMITS } from './limits.ts'
 
 const UNREAD_PIECES_MAX = 1024
 

@@ -1,14 +1,14 @@
 // A call with one request and one response.
 
-import type { LentBytes } from '../../base/index.js'
-import type { AdapterUnaryCall, LongRequest, UnaryEndpoint } from '../../api/invoker/index.js'
-import type { ResponseWatcher, CancelCause, Status } from '../../env/index.js'
-import { grpcStatuses } from './grpc-text.js'
-import { HTTP2_LIMITS, type Http2Stream, type Http2Request } from '../http2/index.js'
-import { readUint32 } from '../http2/protocol.js'
-import { BaseCall, type ConnectionContext } from './call.js'
-import { MESSAGE_HEAD_BYTES, MessageReader } from './framing.js'
-import { GRPC_LIMITS } from './limits.js'
+import type { LentBytes } from '../../base/index.ts'
+import type { AdapterUnaryCall, LongRequest, UnaryEndpoint } from '../../api/invoker/index.ts'
+import type { ResponseWatcher, CancelCause, Status } from '../../env/index.ts'
+import { grpcStatuses } from './grpc-text.ts'
+import { HTTP2_LIMITS, type Http2Stream, type Http2Request } from '../http2/index.ts'
+import { readUint32 } from '../http2/protocol.ts'
+import { BaseCall, type ConnectionContext } from './call.ts'
+import { MESSAGE_HEAD_BYTES, MessageReader } from './framing.ts'
+import { GRPC_LIMITS } from './limits.ts'
 
 const NO_BYTES = new Uint8Array(0)
 

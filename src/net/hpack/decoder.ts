@@ -7,12 +7,12 @@
 //   0001xxxx  literal, never added        6.2.3
 // x begins an integer (5.1) which runs on while its bytes have the high bit; index 0 in a literal: a name follows.
 
-import { latin1OfLent, type LentBytes } from '../../base/index.js'
-import { CompressionError } from './compression-error.js'
-import { DynamicTable } from './dynamic-table.js'
-import { HeaderField } from './field.js'
-import { huffmanDecode } from './huffman.js'
-import { DYNAMIC_START, STATIC_TABLE } from './static-table.js'
+import { latin1OfLent, type LentBytes } from '../../base/index.ts'
+import { CompressionError } from './compression-error.ts'
+import { DynamicTable } from './dynamic-table.ts'
+import { HeaderField } from './field.ts'
+import { huffmanDecode } from './huffman.ts'
+import { DYNAMIC_START, STATIC_TABLE } from './static-table.ts'
 
 /** Maximum of an integer: no valid length, index or size comes near it, and five bytes are enough for it. */
 const INTEGER_MAX = 2 ** 28 - 1

@@ -1,7 +1,7 @@
 // The dynamic table of a connection (RFC 7541, 2.3.2): newest entry first; the oldest are evicted when the size is
 // exceeded.
 
-import type { HeaderField } from './field.js'
+import type { HeaderField } from './field.ts'
 
 export class DynamicTable {
   /** Ring; the newest entry is at `#newest`. Its length is a power of two. */

@@ -1,8 +1,8 @@
 // Encodes header blocks. Responses repeat a few fields: those are prepared once, added to the peer's table with the
 // first block that has them, and take one byte from then on.
 
-import { FIELD_OVERHEAD_BYTES } from './field.js'
-import { DYNAMIC_START, staticFieldIndex, staticNameIndex } from './static-table.js'
+import { FIELD_OVERHEAD_BYTES } from './field.ts'
+import { DYNAMIC_START, staticFieldIndex, staticNameIndex } from './static-table.ts'
 
 /** Initial table size of both sides (RFC 9113, 6.5.2). */
 const INITIAL_TABLE_BYTES = 4096

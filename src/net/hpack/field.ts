@@ -1,7 +1,7 @@
 // A header field and its classification for HTTP/2. Fields in the tables are shared by all blocks that refer to them,
 // so each is classified once.
 
-import { corruptBase64At } from './base64.js'
+import { corruptBase64At } from './base64.ts'
 
 /** Role of a request's field; `bad` fields must not appear in HTTP/2 at all. */
 export const HeaderKind = {

@@ -1,7 +1,7 @@
 import http2 from 'node:http2'
 import { createServer } from 'node:net'
 import t from 'tap'
-import { runSeed, seededRandom } from '#support/base.js'
+import { runSeed, seededRandom } from '#support/base.ts'
 import {
   CompressionError,
   HeaderKind,
@@ -10,9 +10,9 @@ import {
   HpackEncoder,
   PreparedField,
   corruptBase64At,
-} from './index.js'
-import { huffmanDecode, huffmanEncode, huffmanLength } from './huffman.js'
-import { STATIC_TABLE } from './static-table.js'
+} from './index.ts'
+import { huffmanDecode, huffmanEncode, huffmanLength } from './huffman.ts'
+import { STATIC_TABLE } from './static-table.ts'
 
 const LIST_MAX = 1 << 20
 const hex = (text: string): Buffer => Buffer.from(text.replaceAll(/\s/g, ''), 'hex')

@@ -1,8 +1,8 @@
 // The Huffman code of RFC 7541, Appendix B. The code is canonical: sorted by length, then by symbol, each code is its
 // predecessor plus one. So the lengths are enough to derive it.
 
-import type { LentBytes } from '../../base/index.js'
-import { CompressionError } from './compression-error.js'
+import type { LentBytes } from '../../base/index.ts'
+import { CompressionError } from './compression-error.ts'
 
 /** Code lengths of the symbols 0..255 in bits; the last one is the end of string (EOS), which never appears whole. */
 const CODE_LENGTHS: readonly number[] = [

@@ -1,6 +1,6 @@
 // The static table (RFC 7541, Appendix A).
 
-import { HeaderField } from './field.js'
+import { HeaderField } from './field.ts'
 
 const ROWS = `:authority
 :method GET

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { HeaderBlockCache } from './block-cache.js'
+import { HeaderBlockCache } from './block-cache.ts'
 
 t.test('a cached header block outlives its read', async (t) => {
   const cache = new HeaderBlockCache<string>()

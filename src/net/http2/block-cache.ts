@@ -1,7 +1,7 @@
 // Cache of decoded header blocks. Clients repeat a block byte for byte once its fields are in the table, and its
 // meaning stays the same until the table changes.
 
-import { keepLent, type LentBytes } from '../../base/index.js'
+import { keepLent, type LentBytes } from '../../base/index.ts'
 
 /** Maximum number and size of cached blocks: enough for the few methods that a client uses. */
 const ENTRIES_MAX = 8

@@ -1,6 +1,6 @@
 // The most recently closed streams and how they ended, which decides the handling of late frames (RFC 9113, 5.1).
 
-import { HTTP2_LIMITS } from './limits.js'
+import { HTTP2_LIMITS } from './limits.ts'
 
 export const StreamEnd = {
   /** The stream is not remembered. */

@@ -1,8 +1,8 @@
 import t, { type Test } from 'tap'
-import { until } from '#support/base.js'
-import { HandClock } from '#support/env.js'
-import { HTTP2_LIMITS } from './limits.js'
-import { Http2Error } from './protocol.js'
+import { until } from '#support/base.ts'
+import { HandClock } from '#support/env.ts'
+import { HTTP2_LIMITS } from './limits.ts'
+import { Http2Error } from './protocol.ts'
 import {
   type BareServer,
   GET,
@@ -14,7 +14,7 @@ import {
   serveBare,
   setting,
   uint32,
-} from '#support/net/http2.js'
+} from '#support/net/http2.ts'
 
 const CALM = `GOAWAY ${Http2Error.enhanceYourCalm}`
 

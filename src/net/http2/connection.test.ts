@@ -1,9 +1,9 @@
 import t, { type Test } from 'tap'
-import { until } from '#support/base.js'
-import { HandClock } from '#support/env.js'
-import { HTTP2_PREFACE } from '../sniff.js'
-import { Http2Error } from './protocol.js'
-import { HTTP2_LIMITS } from './limits.js'
+import { until } from '#support/base.ts'
+import { HandClock } from '#support/env.ts'
+import { HTTP2_PREFACE } from '../sniff.ts'
+import { Http2Error } from './protocol.ts'
+import { HTTP2_LIMITS } from './limits.ts'
 import {
   type BareServer,
   GET,
@@ -16,7 +16,7 @@ import {
   serveBare,
   setting,
   uint32,
-} from '#support/net/http2.js'
+} from '#support/net/http2.ts'
 
 const E = Http2Error
 const DATA = 0

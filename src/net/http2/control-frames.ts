@@ -1,9 +1,9 @@
 // Writes frames outside of stream bodies: in the order of the calls, without flow control.
 
-import { copyLent, type LentBytes } from '../../base/index.js'
-import { HTTP2_LIMITS } from './limits.js'
-import type { Output } from './output.js'
-import { type Http2Error, FRAME_HEAD_BYTES, Flag, FrameType, writeFrameHead, writeUint32 } from './protocol.js'
+import { copyLent, type LentBytes } from '../../base/index.ts'
+import { HTTP2_LIMITS } from './limits.ts'
+import type { Output } from './output.ts'
+import { type Http2Error, FRAME_HEAD_BYTES, Flag, FrameType, writeFrameHead, writeUint32 } from './protocol.ts'
 
 /** Payload of the pings with which grpc-go measures the bandwidth-delay product. */
 const GO_PROBE = Buffer.of(2, 4, 16, 16, 9, 14, 7, 7)

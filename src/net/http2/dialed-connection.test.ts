@@ -3,13 +3,13 @@
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import t from 'tap'
-import { until } from '#support/base.js'
-import { realClock } from '#support/net.js'
-import { SETTINGS, frame, uint32 } from '#support/net/http2.js'
-import { PreparedField } from '../hpack/index.js'
-import { DialedConnection } from './dialed-connection.js'
-import { HTTP2_LIMITS } from './limits.js'
-import { CHUNK_BYTES, IoBatcher } from './output.js'
+import { until } from '#support/base.ts'
+import { realClock } from '#support/net.ts'
+import { SETTINGS, frame, uint32 } from '#support/net/http2.ts'
+import { PreparedField } from '../hpack/index.ts'
+import { DialedConnection } from './dialed-connection.ts'
+import { HTTP2_LIMITS } from './limits.ts'
+import { CHUNK_BYTES, IoBatcher } from './output.ts'
 
 const { outputBytes } = HTTP2_LIMITS
 const TOKEN_BYTES = 8000

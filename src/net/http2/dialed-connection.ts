@@ -2,15 +2,15 @@
 // with the server. Every violation of the protocol ends the whole connection, and its owner dials again.
 
 import type { Socket } from 'node:net'
-import type { Clock } from '../../env/index.js'
-import { CompressionError, type HeaderField, HpackDecoder, type PreparedField } from '../hpack/index.js'
-import { HTTP2_PREFACE } from '../sniff.js'
-import { HeaderBlockCache } from './block-cache.js'
-import { ControlFrames } from './control-frames.js'
-import { FrameReader, type FrameSink } from './frame-reader.js'
-import { HeaderBlock, headerFragment } from './header-block.js'
-import { HTTP2_LIMITS } from './limits.js'
-import { CHUNK_BYTES, Output, type IoBatcher } from './output.js'
+import type { Clock } from '../../env/index.ts'
+import { CompressionError, type HeaderField, HpackDecoder, type PreparedField } from '../hpack/index.ts'
+import { HTTP2_PREFACE } from '../sniff.ts'
+import { HeaderBlockCache } from './block-cache.ts'
+import { ControlFrames } from './control-frames.ts'
+import { FrameReader, type FrameSink } from './frame-reader.ts'
+import { HeaderBlock, headerFragment } from './header-block.ts'
+import { HTTP2_LIMITS } from './limits.ts'
+import { CHUNK_BYTES, Output, type IoBatcher } from './output.ts'
 import {
   Http2Error,
   Flag,
@@ -20,10 +20,10 @@ import {
   Setting,
   readUint31,
   readUint32,
-} from './protocol.js'
-import { Sender, type SenderOwner } from './sender.js'
-import { applySettings, clientSettingsFrame } from './settings.js'
-import { type Body, Http2Stream, type StreamOwner } from './stream.js'
+} from './protocol.ts'
+import { Sender, type SenderOwner } from './sender.ts'
+import { applySettings, clientSettingsFrame } from './settings.ts'
+import { type Body, Http2Stream, type StreamOwner } from './stream.ts'
 
 /** Receives the server's side of a stream. Nothing follows `onEnd`, `onReset` or a reset by the client. */
 export interface ResponseReceiver {

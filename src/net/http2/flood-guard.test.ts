@@ -1,6 +1,6 @@
 import t from 'tap'
-import { FloodGuard } from './flood-guard.js'
-import { HTTP2_LIMITS } from './limits.js'
+import { FloodGuard } from './flood-guard.ts'
+import { HTTP2_LIMITS } from './limits.ts'
 
 const { idleFrames, idleFramesPerSecond, resetBurst, resetsPerSecond } = HTTP2_LIMITS
 

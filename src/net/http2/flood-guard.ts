@@ -8,7 +8,7 @@
 // Idle frames carry neither a request nor data. Successful calls cause some too: window updates, and the END_STREAM
 // that grpc-js sends after the response. Those of many calls can arrive in a row, so each useful frame earns one token.
 
-import { HTTP2_LIMITS } from './limits.js'
+import { HTTP2_LIMITS } from './limits.ts'
 
 export class FloodGuard {
   #idleTokens: number = HTTP2_LIMITS.idleFrames

@@ -1,8 +1,8 @@
 import t from 'tap'
-import { seededRandom, seedsToRun } from '#support/base.js'
-import { frame } from '#support/net/http2.js'
-import { PARTIAL_FRAME_FLAG, FrameReader } from './frame-reader.js'
-import { Flag, FrameType } from './protocol.js'
+import { seededRandom, seedsToRun } from '#support/base.ts'
+import { frame } from '#support/net/http2.ts'
+import { PARTIAL_FRAME_FLAG, FrameReader } from './frame-reader.ts'
+import { Flag, FrameType } from './protocol.ts'
 
 const FRAME_BYTES = 40
 

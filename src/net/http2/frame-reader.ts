@@ -2,8 +2,8 @@
 // chunk boundaries are copied. The exception is an unpadded DATA frame of the largest size. It is part of a message
 // that its reader joins anyway, so each of its pieces is passed on in place, as a DATA frame of its own.
 
-import { copyLent, type LentBytes } from '../../base/index.js'
-import { Flag, FRAME_HEAD_BYTES, FrameType, readUint31 } from './protocol.js'
+import { copyLent, type LentBytes } from '../../base/index.ts'
+import { Flag, FRAME_HEAD_BYTES, FrameType, readUint31 } from './protocol.ts'
 
 /** Internal flag on all but the last piece of a DATA frame that is passed on in pieces. It never occurs on the wire. */
 export const PARTIAL_FRAME_FLAG = 0x100

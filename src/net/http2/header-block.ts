@@ -1,8 +1,8 @@
 // A header block split over several frames.
 
-import { keepLent, type LentBytes } from '../../base/index.js'
-import { HTTP2_LIMITS } from './limits.js'
-import { Http2Error, Flag } from './protocol.js'
+import { keepLent, type LentBytes } from '../../base/index.ts'
+import { HTTP2_LIMITS } from './limits.ts'
+import { Http2Error, Flag } from './protocol.ts'
 
 export class HeaderBlock {
   readonly id: number

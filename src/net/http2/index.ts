@@ -1,4 +1,4 @@
-export { type ConnectionOwner, Http2Connection } from './connection.js'
+export { type ConnectionOwner, Http2Connection } from './connection.ts'
 export {
   DialedConnection,
   type DialedConnectionOwner,
@@ -6,11 +6,11 @@ export {
   OnlyHttp1,
   ProtocolError,
   type ResponseReceiver,
-} from './dialed-connection.js'
-export { HTTP2_LIMITS } from './limits.js'
-export { IoBatcher } from './output.js'
-export { Http2Error } from './protocol.js'
-export type { Http2Request } from './request.js'
-export { type Body, type Http2Stream, type StreamReader, sizeOfBody } from './stream.js'
-export type { StreamWindows } from './stream-windows.js'
-export { ResponseMemoryBudget } from './response-memory-budget.js'
+} from './dialed-connection.ts'
+export { HTTP2_LIMITS } from './limits.ts'
+export { IoBatcher } from './output.ts'
+export { Http2Error } from './protocol.ts'
+export type { Http2Request } from './request.ts'
+export { type Body, type Http2Stream, type StreamReader, sizeOfBody } from './stream.ts'
+export type { StreamWindows } from './stream-windows.ts'
+export { ResponseMemoryBudget } from './response-memory-budget.ts'

@@ -1,8 +1,8 @@
 import t from 'tap'
-import { type Clock, REQUEST_BUDGET_MS } from '../../env/index.js'
-import { realClock } from '#support/net.js'
-import { HTTP2_LIMITS } from './limits.js'
-import { IoBatcher } from './output.js'
+import { type Clock, REQUEST_BUDGET_MS } from '../../env/index.ts'
+import { realClock } from '#support/net.ts'
+import { HTTP2_LIMITS } from './limits.ts'
+import { IoBatcher } from './output.ts'
 
 /** A clock whose turns end on demand, and whose time moves only with `time`. */
 const handTurns = (time = { ms: 0 }) => {

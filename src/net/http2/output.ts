@@ -2,11 +2,11 @@
 // callback.
 
 import type { Socket } from 'node:net'
-import { RingQueue, type LentBytes, poison } from '../../base/index.js'
-import { type Clock, type Scheduler, type Steps, type TaskQueue, schedulerOf } from '../../env/index.js'
-import { SharedReadBuffers } from './shared-read-buffers.js'
-import { HTTP2_LIMITS } from './limits.js'
-import { ResponseMemoryBudget } from './response-memory-budget.js'
+import { RingQueue, type LentBytes, poison } from '../../base/index.ts'
+import { type Clock, type Scheduler, type Steps, type TaskQueue, schedulerOf } from '../../env/index.ts'
+import { SharedReadBuffers } from './shared-read-buffers.ts'
+import { HTTP2_LIMITS } from './limits.ts'
+import { ResponseMemoryBudget } from './response-memory-budget.ts'
 
 /** Size of an output buffer, which limits most writes. */
 export const CHUNK_BYTES = 64 * 1024

@@ -1,6 +1,6 @@
 // Constants and frame primitives of RFC 9113.
 
-import type { LentBytes } from '../../base/index.js'
+import type { LentBytes } from '../../base/index.ts'
 
 export const FrameType = {
   data: 0,

@@ -1,13 +1,13 @@
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import t from 'tap'
-import { type Clock, REQUEST_BUDGET_MS } from '../../env/index.js'
-import { HTTP2_PREFACE } from '../sniff.js'
-import { realClock } from '#support/net.js'
-import { Http2Connection } from './connection.js'
-import { IoBatcher } from './output.js'
-import type { Http2Stream } from './stream.js'
-import { frame, POST, SETTINGS } from '#support/net/http2.js'
+import { type Clock, REQUEST_BUDGET_MS } from '../../env/index.ts'
+import { HTTP2_PREFACE } from '../sniff.ts'
+import { realClock } from '#support/net.ts'
+import { Http2Connection } from './connection.ts'
+import { IoBatcher } from './output.ts'
+import type { Http2Stream } from './stream.ts'
+import { frame, POST, SETTINGS } from '#support/net/http2.ts'
 
 /** A clock on which reading a chunk takes `chunkMs`, and whose turns end on demand. */
 const setup = (chunkMs: number) => {

@@ -4,7 +4,7 @@
 // proxies in use commit. All others go to HTTP/1 handlers, where a wrong length or a connection field would do harm, so
 // the rules apply to them in full.
 
-import { HeaderKind, type HeaderField } from '../hpack/index.js'
+import { HeaderKind, type HeaderField } from '../hpack/index.ts'
 
 /**
  * A request's parsed headers, with one character per byte. Immutable: requests with equal headers share an instance.

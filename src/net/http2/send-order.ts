@@ -14,10 +14,10 @@
 // there are (large-responses.test.ts). Pulling each stream at its place in one common queue would keep one result for
 // every stream.
 
-import { RingQueue } from '../../base/index.js'
-import { HTTP2_LIMITS } from './limits.js'
-import { isSmallSource } from './send-queue.js'
-import type { Http2Stream } from './stream.js'
+import { RingQueue } from '../../base/index.ts'
+import { HTTP2_LIMITS } from './limits.ts'
+import { isSmallSource } from './send-queue.ts'
+import type { Http2Stream } from './stream.ts'
 
 export class SendOrder {
   readonly #small = new RingQueue<Http2Stream>()

@@ -3,10 +3,10 @@ import { setImmediate } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import t from 'tap'
-import { SourceReader } from '../../api/invoker/index.js'
-import { BLOCK_BYTES, type PooledBytes } from '../../base/index.js'
-import { type BlockGenerator, createMessageSource } from '../../env/index.js'
-import { SendQueue } from './send-queue.js'
+import { SourceReader } from '../../api/invoker/index.ts'
+import { BLOCK_BYTES, type PooledBytes } from '../../base/index.ts'
+import { type BlockGenerator, createMessageSource } from '../../env/index.ts'
+import { SendQueue } from './send-queue.ts'
 
 const out = new Uint8Array(BLOCK_BYTES)
 

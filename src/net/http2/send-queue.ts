@@ -1,8 +1,8 @@
 // Body bytes of one stream that wait to be sent, in order: buffers ("pieces") and lazily produced messages ("sources").
 
-import { type PooledBytes, RingQueue } from '../../base/index.js'
-import { SourceReader } from '../../api/invoker/index.js'
-import { HTTP2_LIMITS } from './limits.js'
+import { type PooledBytes, RingQueue } from '../../base/index.ts'
+import { SourceReader } from '../../api/invoker/index.ts'
+import { HTTP2_LIMITS } from './limits.ts'
 
 /**
  * Reports whether a source is small enough to skip the memory limits for pulling. Its whole size then counts at once.

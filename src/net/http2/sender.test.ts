@@ -1,10 +1,10 @@
 import type { Socket } from 'node:net'
 import t from 'tap'
-import { realClock } from '#support/net.js'
-import { HTTP2_LIMITS } from './limits.js'
-import { Output, IoBatcher } from './output.js'
-import { Sender } from './sender.js'
-import { type Body, Http2Stream } from './stream.js'
+import { realClock } from '#support/net.ts'
+import { HTTP2_LIMITS } from './limits.ts'
+import { Output, IoBatcher } from './output.ts'
+import { Sender } from './sender.ts'
+import { type Body, Http2Stream } from './stream.ts'
 
 const WINDOW = 2 ** 30
 const PIECE = new Uint8Array(8000)

@@ -1,12 +1,12 @@
 // The sending half of a connection: flow control, frames, and the count of the bytes that wait.
 
-import { copyLent, EMPTY_BYTES, type LentBytes } from '../../base/index.js'
-import { SourceReader } from '../../api/invoker/index.js'
-import type { MessageSource } from '../../env/index.js'
-import { HpackEncoder, type PreparedField } from '../hpack/index.js'
-import { HTTP2_LIMITS } from './limits.js'
-import { CHUNK_BYTES, DIRECT_OUTPUT_BYTES, type Output, BUFFER_FREE_BYTES_MIN } from './output.js'
-import { ResponseMemoryBudget } from './response-memory-budget.js'
+import { copyLent, EMPTY_BYTES, type LentBytes } from '../../base/index.ts'
+import { SourceReader } from '../../api/invoker/index.ts'
+import type { MessageSource } from '../../env/index.ts'
+import { HpackEncoder, type PreparedField } from '../hpack/index.ts'
+import { HTTP2_LIMITS } from './limits.ts'
+import { CHUNK_BYTES, DIRECT_OUTPUT_BYTES, type Output, BUFFER_FREE_BYTES_MIN } from './output.ts'
+import { ResponseMemoryBudget } from './response-memory-budget.ts'
 import {
   FRAME_BYTES_MIN,
   FRAME_HEAD_BYTES,
@@ -15,10 +15,10 @@ import {
   INITIAL_WINDOW_BYTES,
   WINDOW_BYTES_MAX,
   writeFrameHead,
-} from './protocol.js'
-import { SendOrder } from './send-order.js'
-import { SendQueue, isSmallSource } from './send-queue.js'
-import { type Body, type Http2Stream, sizeOfBody, type SourceWriter } from './stream.js'
+} from './protocol.ts'
+import { SendOrder } from './send-order.ts'
+import { SendQueue, isSmallSource } from './send-queue.ts'
+import { type Body, type Http2Stream, sizeOfBody, type SourceWriter } from './stream.ts'
 
 /**
  * Maximum size of frames sent, whatever the peer accepts: a frame has to fit into a buffer, and others wait behind it.

@@ -1,7 +1,7 @@
 // SETTINGS of both sides (RFC 9113, 6.5).
 
-import type { LentBytes } from '../../base/index.js'
-import { HTTP2_LIMITS } from './limits.js'
+import type { LentBytes } from '../../base/index.ts'
+import { HTTP2_LIMITS } from './limits.ts'
 import {
   Http2Error,
   FRAME_BYTES_MAX,
@@ -13,9 +13,9 @@ import {
   readUint32,
   writeFrameHead,
   writeUint32,
-} from './protocol.js'
-import type { Sender } from './sender.js'
-import type { Http2Stream } from './stream.js'
+} from './protocol.ts'
+import type { Sender } from './sender.ts'
+import type { Http2Stream } from './stream.ts'
 
 const UNLIMITED_STREAMS = 2 ** 32 - 1
 

@@ -2,9 +2,9 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer, connect, type Socket } from 'node:net'
 import { PassThrough } from 'node:stream'
 import t, { type Test } from 'tap'
-import { until } from '#support/base.js'
-import type { LentBytes } from '../../base/index.js'
-import { SharedReadBuffers } from './shared-read-buffers.js'
+import { until } from '#support/base.ts'
+import type { LentBytes } from '../../base/index.ts'
+import { SharedReadBuffers } from './shared-read-buffers.ts'
 
 /** A socket accepted by a server, and the client's end of it. */
 const pair = async (t: Test): Promise<{ accepted: Socket; client: Socket }> => {

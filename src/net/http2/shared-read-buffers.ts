@@ -4,8 +4,8 @@
 // fields by hand.
 
 import type { Socket } from 'node:net'
-import { copyLent, invariant, type KeepLent, type LentBytes, poison } from '../../base/index.js'
-import { HTTP2_LIMITS } from './limits.js'
+import { copyLent, invariant, type KeepLent, type LentBytes, poison } from '../../base/index.ts'
+import { HTTP2_LIMITS } from './limits.ts'
 
 /** Maximum size of one read. */
 const READ_BYTES = 64 * 1024

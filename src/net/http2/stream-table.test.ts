@@ -1,7 +1,7 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { StreamTable } from './stream-table.js'
-import { Http2Stream, type StreamOwner } from './stream.js'
+import { seededRandom } from '#support/base.ts'
+import { StreamTable } from './stream-table.ts'
+import { Http2Stream, type StreamOwner } from './stream.ts'
 
 /** The table never calls a stream's owner. */
 const owner = {} as StreamOwner

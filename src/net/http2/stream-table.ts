@@ -5,7 +5,7 @@
 // when a table was replaced. Measured with 1000 clients that put: two fifths of all objects promoted to the old
 // generation.
 
-import type { Http2Stream } from './stream.js'
+import type { Http2Stream } from './stream.ts'
 
 /** Initial number of slots: a power of two, and more than most connections have open streams. */
 const SLOTS_MIN = 16

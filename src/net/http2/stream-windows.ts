@@ -4,10 +4,10 @@
 // `streamWindowBytes`, unless the reader calls `hold` or `widen`. The initial window can be raised for a while. That
 // also changes the windows of open streams (RFC 9113, 6.9.2), so their `owedBytes` are adjusted by the opposite amount.
 
-import type { ControlFrames } from './control-frames.js'
-import { HTTP2_LIMITS } from './limits.js'
-import { windowSettingsFrame } from './settings.js'
-import type { Http2Stream } from './stream.js'
+import type { ControlFrames } from './control-frames.ts'
+import { HTTP2_LIMITS } from './limits.ts'
+import { windowSettingsFrame } from './settings.ts'
+import type { Http2Stream } from './stream.ts'
 
 export class StreamWindows {
   readonly #control: ControlFrames

@@ -1,11 +1,11 @@
 // One request and its response on a connection.
 
-import type { PooledBytes, LentBytes } from '../../base/index.js'
-import { closeSource, type MessageSource, type Status, sizeOfParts } from '../../env/index.js'
-import type { PreparedField } from '../hpack/index.js'
-import { HTTP2_LIMITS } from './limits.js'
-import type { Http2Error } from './protocol.js'
-import type { SendQueue } from './send-queue.js'
+import type { PooledBytes, LentBytes } from '../../base/index.ts'
+import { closeSource, type MessageSource, type Status, sizeOfParts } from '../../env/index.ts'
+import type { PreparedField } from '../hpack/index.ts'
+import { HTTP2_LIMITS } from './limits.ts'
+import type { Http2Error } from './protocol.ts'
+import type { SendQueue } from './send-queue.ts'
 
 /** Receives the client's side of a stream, until the server ends or resets the stream. */
 export interface StreamReader {

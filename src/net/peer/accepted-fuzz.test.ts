@@ -3,13 +3,13 @@
 
 import t from 'tap'
 import { Client, type ClientDuplexStream, credentials } from '@grpc/grpc-js'
-import { index } from '../../base/index.js'
-import { runSeed, seededRandom, until } from '#support/base.js'
-import { quoratepeer, raftpb } from '../../proto/index.js'
-import { BatchWriter, helloFrame, pingFrame, tracesFrame } from './frames.js'
-import { buildHello } from './handshake.js'
-import type { PeerNetworkOptions } from './options.js'
-import { CLUSTER, connected, entries, join, message, startMember } from '#support/net/peer.js'
+import { index } from '../../base/index.ts'
+import { runSeed, seededRandom, until } from '#support/base.ts'
+import { quoratepeer, raftpb } from '../../proto/index.ts'
+import { BatchWriter, helloFrame, pingFrame, tracesFrame } from './frames.ts'
+import { buildHello } from './handshake.ts'
+import type { PeerNetworkOptions } from './options.ts'
+import { CLUSTER, connected, entries, join, message, startMember } from '#support/net/peer.ts'
 
 const { MessageType } = raftpb
 const { RaftService } = quoratepeer

@@ -1,17 +1,17 @@
 // The receiving end of a lane: a gRPC stream on which another member sends its Raft messages to this one.
 
 import type { Socket } from 'node:net'
-import { type HistoryName, namesDiffer, parseHistoryName, type MemberId, NO_MEMBER, hexId } from '../../base/index.js'
-import { Code, type StreamCall, type StreamHandler } from '../../env/index.js'
-import { messageOf, quoratepeer } from '../../proto/index.js'
-import type { AcceptedStream, AdmittedStreams } from './admission.js'
-import type { PeerContext } from './context.js'
-import { ReceivedBatch, type ReceivedFrame, frameCreditCost } from './frames.js'
-import { PeerCode, buildHelloAck, codeText, buildOriginAndServedFields } from './handshake.js'
-import type { BatchSource, Inbox } from './inbox.js'
-import { PEER_LIMITS } from './limits.js'
-import type { PeerInstruments } from './peer-metrics.js'
-import { type AcceptedControlLane, Tunnels } from './tunnel.js'
+import { type HistoryName, namesDiffer, parseHistoryName, type MemberId, NO_MEMBER, hexId } from '../../base/index.ts'
+import { Code, type StreamCall, type StreamHandler } from '../../env/index.ts'
+import { messageOf, quoratepeer } from '../../proto/index.ts'
+import type { AcceptedStream, AdmittedStreams } from './admission.ts'
+import type { PeerContext } from './context.ts'
+import { ReceivedBatch, type ReceivedFrame, frameCreditCost } from './frames.ts'
+import { PeerCode, buildHelloAck, codeText, buildOriginAndServedFields } from './handshake.ts'
+import type { BatchSource, Inbox } from './inbox.ts'
+import { PEER_LIMITS } from './limits.ts'
+import type { PeerInstruments } from './peer-metrics.ts'
+import { type AcceptedControlLane, Tunnels } from './tunnel.ts'
 
 const STREAM_BROKEN = { code: Code.invalidArgument, message: 'peer: not the frames of a member' } as const
 const STREAM_OVERFLOW = { code: Code.resourceExhausted, message: 'peer: sent more than its credit' } as const

@@ -2,8 +2,8 @@
 
 import t from 'tap'
 import { crc32c } from '@node-rs/crc32'
-import { index } from '../../base/index.js'
-import { seededRandom } from '#support/base.js'
+import { index } from '../../base/index.ts'
+import { seededRandom } from '#support/base.ts'
 import {
   MEMBER,
   type Method,
@@ -11,8 +11,8 @@ import {
   type StreamCall,
   type StreamHandler,
   type StreamMethod,
-} from '../../env/index.js'
-import { quoratepeer, raftpb } from '../../proto/index.js'
+} from '../../env/index.ts'
+import { quoratepeer, raftpb } from '../../proto/index.ts'
 import {
   BatchWriter,
   ReceivedBatch,
@@ -20,14 +20,14 @@ import {
   frameCreditCost,
   helloFrame,
   receivedFrameCodec,
-} from './frames.js'
-import { buildHello } from './handshake.js'
-import { PEER_LIMITS } from './limits.js'
-import { createPeerNetwork } from './network.js'
-import type { PeerNetworkOptions } from './options.js'
-import { CLUSTER, TestLog, TestMetrics, TestReceiver, entries, message } from '#support/net/peer.js'
-import { HandClock } from '#support/env.js'
-import { matches, throws } from '#support/match.js'
+} from './frames.ts'
+import { buildHello } from './handshake.ts'
+import { PEER_LIMITS } from './limits.ts'
+import { createPeerNetwork } from './network.ts'
+import type { PeerNetworkOptions } from './options.ts'
+import { CLUSTER, TestLog, TestMetrics, TestReceiver, entries, message } from '#support/net/peer.ts'
+import { HandClock } from '#support/env.ts'
+import { matches, throws } from '#support/match.ts'
 
 const { MessageType } = raftpb
 const { SnapshotCode, SnapshotFrame, PeerCode } = quoratepeer

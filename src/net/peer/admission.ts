@@ -1,12 +1,12 @@
 // Checks the handshakes of streams that other members open to this one, and tracks the accepted streams by member.
 
-import type { MemberId } from '../../base/index.js'
-import type { quoratepeer } from '../../proto/index.js'
-import { ThrottledWarnings } from './throttled-warnings.js'
-import type { NetworkHooks, PeerContext } from './context.js'
-import { type ClusterView, Lane, PeerCode, checkHello, refusalLog, refusesRelease } from './handshake.js'
-import { PEER_LIMITS } from './limits.js'
-import type { AcceptedControlLane } from './tunnel.js'
+import type { MemberId } from '../../base/index.ts'
+import type { quoratepeer } from '../../proto/index.ts'
+import { ThrottledWarnings } from './throttled-warnings.ts'
+import type { NetworkHooks, PeerContext } from './context.ts'
+import { type ClusterView, Lane, PeerCode, checkHello, refusalLog, refusesRelease } from './handshake.ts'
+import { PEER_LIMITS } from './limits.ts'
+import type { AcceptedControlLane } from './tunnel.ts'
 
 /** The list of members, as seen by the handshake. */
 export interface ListedMembers extends Pick<NetworkHooks, 'onOtherOrigin' | 'onOlderRelease'> {

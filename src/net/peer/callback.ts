@@ -9,16 +9,16 @@
 // with the control lane on which they were requested. A has verified B's certificate and B has verified A's, as for
 // any lane of A; the streams inside the tunnel have their own handshakes.
 
-import { type MemberId, NO_MEMBER } from '../../base/index.js'
-import type { StreamCall, StreamHandler } from '../../env/index.js'
-import { quoratepeer } from '../../proto/index.js'
-import type { AcceptedStream, AdmittedStreams } from './admission.js'
-import type { PeerContext, Route } from './context.js'
-import { type CallListener, DialedCall } from './dialed-call.js'
-import type { DialedChannel } from './dialed-channel.js'
-import { Lane, PeerCode, buildHelloAck, codeText } from './handshake.js'
-import { PEER_LIMITS } from './limits.js'
-import type { TunnelTransport, Tunnel } from './tunnel.js'
+import { type MemberId, NO_MEMBER } from '../../base/index.ts'
+import type { StreamCall, StreamHandler } from '../../env/index.ts'
+import { quoratepeer } from '../../proto/index.ts'
+import type { AcceptedStream, AdmittedStreams } from './admission.ts'
+import type { PeerContext, Route } from './context.ts'
+import { type CallListener, DialedCall } from './dialed-call.ts'
+import type { DialedChannel } from './dialed-channel.ts'
+import { Lane, PeerCode, buildHelloAck, codeText } from './handshake.ts'
+import { PEER_LIMITS } from './limits.ts'
+import type { TunnelTransport, Tunnel } from './tunnel.ts'
 
 const { CallbackFrame, CallbackFrameCodec, RaftService } = quoratepeer
 type CallbackFrame = quoratepeer.CallbackFrame

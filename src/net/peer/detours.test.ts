@@ -1,19 +1,19 @@
 // Links between two members of which only one can dial the other.
 import { type AddressInfo, type Socket, connect, createServer } from 'node:net'
 import t, { type Test } from 'tap'
-import { index } from '../../base/index.js'
-import { seededRandom, until } from '#support/base.js'
-import { type UnaryCall, unaryMethod } from '../../env/index.js'
-import { FAR_MS, HandClock } from '#support/env.js'
-import { matches } from '#support/match.js'
-import { quoratepeer, raftpb } from '../../proto/index.js'
-import { PeerContext } from './context.js'
-import { DialedCall } from './dialed-call.js'
-import { Lane, PeerCode } from './handshake.js'
-import { PEER_LIMITS } from './limits.js'
-import { createPeerNetwork } from './network.js'
-import type { LinkReport, PeerNetworkOptions } from './options.js'
-import { guardedQueries } from './queries.js'
+import { index } from '../../base/index.ts'
+import { seededRandom, until } from '#support/base.ts'
+import { type UnaryCall, unaryMethod } from '../../env/index.ts'
+import { FAR_MS, HandClock } from '#support/env.ts'
+import { matches } from '#support/match.ts'
+import { quoratepeer, raftpb } from '../../proto/index.ts'
+import { PeerContext } from './context.ts'
+import { DialedCall } from './dialed-call.ts'
+import { Lane, PeerCode } from './handshake.ts'
+import { PEER_LIMITS } from './limits.ts'
+import { createPeerNetwork } from './network.ts'
+import type { LinkReport, PeerNetworkOptions } from './options.ts'
+import { guardedQueries } from './queries.ts'
 import {
   CLUSTER,
   Source,
@@ -24,8 +24,8 @@ import {
   message,
   snapshotMessage,
   startMember,
-} from '#support/net/peer.js'
-import { Tunnel } from './tunnel.js'
+} from '#support/net/peer.ts'
+import { Tunnel } from './tunnel.ts'
 
 const { MessageType } = raftpb
 const { QueryService, CallbackFrame, CallbackFrameCodec } = quoratepeer

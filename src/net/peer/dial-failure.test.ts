@@ -1,5 +1,5 @@
 import t from 'tap'
-import { closedAfterTlsText, connectFailure, handshakeFailure } from './dial-failure.js'
+import { closedAfterTlsText, connectFailure, handshakeFailure } from './dial-failure.ts'
 
 const failed = (code: string, more: object = {}): Error => Object.assign(new Error('as Node.js says'), { code }, more)
 

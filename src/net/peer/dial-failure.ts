@@ -1,7 +1,7 @@
 // Explains why a member could not be reached, with Go's texts: operators and tools search the log for them.
 
-import { errorCode } from '../../base/index.js'
-import { type TlsError, alertOf, alertText, opensslErrorText } from '../tls/handshake-text.js'
+import { errorCode } from '../../base/index.ts'
+import { type TlsError, alertOf, alertText, opensslErrorText } from '../tls/handshake-text.ts'
 
 /** Causes of a failed link that a program acts on. `/quorate/journal` reports them as `dialCause`. */
 export type DialCause =

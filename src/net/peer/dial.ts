@@ -4,8 +4,8 @@
 
 import type { LookupAddress } from 'node:dns'
 import { type NetConnectOpts, type Socket, isIP } from 'node:net'
-import type { HostPort, MemberAddress } from '../../base/index.js'
-import type { Timer } from '../../env/index.js'
+import type { HostPort, MemberAddress } from '../../base/index.ts'
+import type { Timer } from '../../env/index.ts'
 import {
   DialedConnection,
   type DialedConnectionOwner,
@@ -13,11 +13,11 @@ import {
   OnlyHttp1,
   ProtocolError,
   type IoBatcher,
-} from '../http2/index.js'
-import { memberAddresses } from '../name-lookup.js'
-import { systemSockets } from '../sockets.js'
-import { onDistrusted } from '../tls/open-connections.js'
-import { startPeerTls } from '../tls/peer-tls.js'
+} from '../http2/index.ts'
+import { memberAddresses } from '../name-lookup.ts'
+import { systemSockets } from '../sockets.ts'
+import { onDistrusted } from '../tls/open-connections.ts'
+import { startPeerTls } from '../tls/peer-tls.ts'
 import {
   type DialCause,
   type DialFailure,
@@ -26,8 +26,8 @@ import {
   connectFailure,
   failureOf,
   handshakeFailure,
-} from './dial-failure.js'
-import type { PeerNetworkOptions } from './options.js'
+} from './dial-failure.ts'
+import type { PeerNetworkOptions } from './options.ts'
 
 export interface DialOptions extends Pick<PeerNetworkOptions, 'clock' | 'sockets' | 'tls' | 'localAddress'> {
   readonly batcher: IoBatcher

@@ -1,10 +1,10 @@
 // One gRPC call of this member to another: messages in both directions, and the status at its end.
 
-import { poison } from '../../base/index.js'
-import { Code, type Codec, type Status } from '../../env/index.js'
-import { MESSAGE_HEAD_BYTES, MessageReader } from '../grpc/framing.js'
-import { grpcStatuses } from '../grpc/grpc-text.js'
-import type { HeaderField } from '../hpack/index.js'
+import { poison } from '../../base/index.ts'
+import { Code, type Codec, type Status } from '../../env/index.ts'
+import { MESSAGE_HEAD_BYTES, MessageReader } from '../grpc/framing.ts'
+import { grpcStatuses } from '../grpc/grpc-text.ts'
+import type { HeaderField } from '../hpack/index.ts'
 import {
   type Body,
   type DialedConnection,
@@ -12,10 +12,10 @@ import {
   type Http2Stream,
   type ResponseReceiver,
   sizeOfBody,
-} from '../http2/index.js'
-import { writeUint32 } from '../http2/protocol.js'
-import type { QueuedCall, DialedChannel } from './dialed-channel.js'
-import { NO_STATUS, grpcStatusIn, httpFailureIn, resetStatus } from './response-status.js'
+} from '../http2/index.ts'
+import { writeUint32 } from '../http2/protocol.ts'
+import type { QueuedCall, DialedChannel } from './dialed-channel.ts'
+import { NO_STATUS, grpcStatusIn, httpFailureIn, resetStatus } from './response-status.ts'
 
 export interface CallListener<Reply> {
   onReply(reply: Reply): void

@@ -1,11 +1,11 @@
 // A connection to one URL of a member, with its gRPC calls. It never reconnects: its owner creates a new channel.
 
-import { authorityOf, memberAddress } from '../../base/index.js'
-import { Code, type Status } from '../../env/index.js'
-import { PreparedField } from '../hpack/index.js'
-import type { DialedConnection } from '../http2/index.js'
-import type { DialCause } from './dial-failure.js'
-import { Dial, type DialOptions, type DialOwner } from './dial.js'
+import { authorityOf, memberAddress } from '../../base/index.ts'
+import { Code, type Status } from '../../env/index.ts'
+import { PreparedField } from '../hpack/index.ts'
+import type { DialedConnection } from '../http2/index.ts'
+import type { DialCause } from './dial-failure.ts'
+import { Dial, type DialOptions, type DialOwner } from './dial.ts'
 
 export interface QueuedCall {
   /** Called when the connection has room for the call's stream. */

@@ -9,8 +9,8 @@
 // The control lane decides, and marks its route. The other lane, queries and snapshots share that route, and follow.
 // Rejected: a trial call before every connection, which costs direct links a round trip.
 
-import type { PeerContext, Route } from './context.js'
-import { identifyPeerOnRoute, grpcNotForwardedText } from './identify.js'
+import type { PeerContext, Route } from './context.ts'
+import { identifyPeerOnRoute, grpcNotForwardedText } from './identify.ts'
 
 export class TunnelFallback {
   readonly #context: PeerContext

@@ -1,10 +1,10 @@
 import t from 'tap'
-import { index } from '../../base/index.js'
-import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
-import { matches } from '#support/match.js'
-import { MalformedMessage, quoratepeer, raftpb } from '../../proto/index.js'
-import { BatchWriter, ReceivedBatch, helloFrame, messageBytes, pingFrame, receivedFrameCodec } from './frames.js'
-import { entries, message } from '#support/net/peer.js'
+import { index } from '../../base/index.ts'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.ts'
+import { matches } from '#support/match.ts'
+import { MalformedMessage, quoratepeer, raftpb } from '../../proto/index.ts'
+import { BatchWriter, ReceivedBatch, helloFrame, messageBytes, pingFrame, receivedFrameCodec } from './frames.ts'
+import { entries, message } from '#support/net/peer.ts'
 
 const { MessageType } = raftpb
 

@@ -7,7 +7,7 @@
 //
 // A protobuf message may have its fields in any order.
 
-import type { LinkProbe, Codec } from '../../env/index.js'
+import type { LinkProbe, Codec } from '../../env/index.ts'
 import {
   DEPTH_MARGIN,
   DEPTH_MAX,
@@ -17,8 +17,8 @@ import {
   messageOf,
   quoratepeer,
   raftpb,
-} from '../../proto/index.js'
-import { PEER_LIMITS } from './limits.js'
+} from '../../proto/index.ts'
+import { PEER_LIMITS } from './limits.ts'
 
 const BATCH_TAG = 18
 const SEQ_TAG = 8

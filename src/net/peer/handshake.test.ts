@@ -1,11 +1,11 @@
 import t from 'tap'
-import { until } from '#support/base.js'
-import { matches } from '#support/match.js'
-import { clusterId } from '../../base/index.js'
-import { raftpb } from '../../proto/index.js'
-import { type ClusterView, PeerCode, buildHelloAck, buildHello, checkHello } from './handshake.js'
-import type { PeerNetworkOptions } from './options.js'
-import { type TestMember, connected, join, message, startMember } from '#support/net/peer.js'
+import { until } from '#support/base.ts'
+import { matches } from '#support/match.ts'
+import { clusterId } from '../../base/index.ts'
+import { raftpb } from '../../proto/index.ts'
+import { type ClusterView, PeerCode, buildHelloAck, buildHello, checkHello } from './handshake.ts'
+import type { PeerNetworkOptions } from './options.ts'
+import { type TestMember, connected, join, message, startMember } from '#support/net/peer.ts'
 
 const { MessageType } = raftpb
 

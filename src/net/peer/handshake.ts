@@ -1,11 +1,11 @@
 // The handshake of every stream: the dialer identifies itself and is accepted or refused.
 
-import { BUILD, hexId, isLowerVersion, isVersion, originsDiffer, parseOrigin } from '../../base/index.js'
-import type { LogFields } from '../../env/index.js'
-import { quoratepeer } from '../../proto/index.js'
-import { PEER_LIMITS } from './limits.js'
-import type { PeerNetworkOptions } from './options.js'
-import { OLDER_RELEASE_TEXT, isFromOlderRelease } from './release.js'
+import { BUILD, hexId, isLowerVersion, isVersion, originsDiffer, parseOrigin } from '../../base/index.ts'
+import type { LogFields } from '../../env/index.ts'
+import { quoratepeer } from '../../proto/index.ts'
+import { PEER_LIMITS } from './limits.ts'
+import type { PeerNetworkOptions } from './options.ts'
+import { OLDER_RELEASE_TEXT, isFromOlderRelease } from './release.ts'
 
 export const { PeerCode, Lane, Past } = quoratepeer
 export type PeerCode = quoratepeer.PeerCode

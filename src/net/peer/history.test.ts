@@ -1,10 +1,10 @@
 // Links between members whose histories get their names. test/sim/histories.test.ts has whole clusters.
 import t from 'tap'
-import { until } from '#support/base.js'
-import { connected, join, message, startMember } from '#support/net/peer.js'
-import { type HistoryName, namesDiffer, parseHistoryName } from '../../base/index.js'
-import { raftpb } from '../../proto/index.js'
-import type { HistoryJudge } from './options.js'
+import { until } from '#support/base.ts'
+import { connected, join, message, startMember } from '#support/net/peer.ts'
+import { type HistoryName, namesDiffer, parseHistoryName } from '../../base/index.ts'
+import { raftpb } from '../../proto/index.ts'
+import type { HistoryJudge } from './options.ts'
 
 const [ONE, OTHER] = ['1-1111111111111111', '2-2222222222222222'] as const
 const REFUSED = 'refused a member whose data has a different origin'

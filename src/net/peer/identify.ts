@@ -1,14 +1,14 @@
 // Finds out which member is at a peer URL, without opening a lane. It sends a handshake that every release refuses, and
 // reads the member's identity from the refusal.
 
-import { NO_MEMBER, errorText } from '../../base/index.js'
-import { quoratepeer } from '../../proto/index.js'
-import type { PeerContext, Route } from './context.js'
-import { DialedCall } from './dialed-call.js'
-import type { DialedChannel } from './dialed-channel.js'
-import { helloFrame } from './frames.js'
-import { Lane } from './handshake.js'
-import { CONTROL_LANE } from './lane.js'
+import { NO_MEMBER, errorText } from '../../base/index.ts'
+import { quoratepeer } from '../../proto/index.ts'
+import type { PeerContext, Route } from './context.ts'
+import { DialedCall } from './dialed-call.ts'
+import type { DialedChannel } from './dialed-channel.ts'
+import { helloFrame } from './frames.ts'
+import { Lane } from './handshake.ts'
+import { CONTROL_LANE } from './lane.ts'
 
 /** The member's response, or the reason why there is none. */
 type Identity = quoratepeer.HelloAck | string

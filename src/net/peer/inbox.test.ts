@@ -1,12 +1,12 @@
 import t from 'tap'
-import type { MemberId } from '../../base/index.js'
-import type { Clock } from '../../env/index.js'
-import { raftpb } from '../../proto/index.js'
-import { realClock } from '#support/net.js'
-import type { ReceivedBatch } from './frames.js'
-import { type BatchSource, Inbox } from './inbox.js'
-import { PEER_LIMITS } from './limits.js'
-import { TestReceiver } from '#support/net/peer.js'
+import type { MemberId } from '../../base/index.ts'
+import type { Clock } from '../../env/index.ts'
+import { raftpb } from '../../proto/index.ts'
+import { realClock } from '#support/net.ts'
+import type { ReceivedBatch } from './frames.ts'
+import { type BatchSource, Inbox } from './inbox.ts'
+import { PEER_LIMITS } from './limits.ts'
+import { TestReceiver } from '#support/net/peer.ts'
 
 const { MessageType } = raftpb
 const SELF = 1n as MemberId

@@ -5,7 +5,7 @@
 // Decoding stops at the scheduler's deadline, but not before `LEAST_ITEMS`. Each delivery has a fixed cost, so an
 // overloaded member would fall further behind if it got its messages one by one.
 
-import { type MemberId, RingQueue } from '../../base/index.js'
+import { type MemberId, RingQueue } from '../../base/index.ts'
 import {
   type LinkProbe,
   type Clock,
@@ -13,11 +13,11 @@ import {
   type Scheduler,
   type TaskQueue,
   schedulerOf,
-} from '../../env/index.js'
-import { MalformedMessage, raftpb } from '../../proto/index.js'
-import type { ReceivedBatch } from './frames.js'
-import { PEER_LIMITS } from './limits.js'
-import { isForLanes, isForwarded } from './messages.js'
+} from '../../env/index.ts'
+import { MalformedMessage, raftpb } from '../../proto/index.ts'
+import type { ReceivedBatch } from './frames.ts'
+import { PEER_LIMITS } from './limits.ts'
+import { isForLanes, isForwarded } from './messages.ts'
 
 /** The stream on which a batch arrived. */
 export interface BatchSource {

@@ -1,5 +1,5 @@
-export { AcceptedTunnels } from './http-tunnel.js'
-export { PEER_LIMITS } from './limits.js'
+export { AcceptedTunnels } from './http-tunnel.ts'
+export { PEER_LIMITS } from './limits.ts'
 
 export type {
   HistoryJudge,
@@ -10,7 +10,7 @@ export type {
   PeerUrlOccupant,
   PeerNetworkOptions,
   RaftNetwork,
-} from './options.js'
-export { queryPeer, guardedQueries, isRemovalReport } from './queries.js'
-export type { ProxyTunnel } from './dial.js'
-export { type Keepalive, memberLinks } from './member-link.js'
+} from './options.ts'
+export { queryPeer, guardedQueries, isRemovalReport } from './queries.ts'
+export type { ProxyTunnel } from './dial.ts'
+export { type Keepalive, memberLinks } from './member-link.ts'

@@ -1,9 +1,9 @@
 // Queue of messages for one lane.
 
-import { RingQueue } from '../../base/index.js'
-import type { raftpb } from '../../proto/index.js'
-import { messageBytes } from './frames.js'
-import { PEER_LIMITS } from './limits.js'
+import { RingQueue } from '../../base/index.ts'
+import type { raftpb } from '../../proto/index.ts'
+import { messageBytes } from './frames.ts'
+import { PEER_LIMITS } from './limits.ts'
 
 export class LaneQueue {
   readonly #bytesMax: number

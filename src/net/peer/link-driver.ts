@@ -1,9 +1,9 @@
 // Schedules the work of the peer links: one flush for all messages that a callback has queued, and periodic checks.
 
-import type { MemberId } from '../../base/index.js'
-import type { Timer } from '../../env/index.js'
-import type { PeerContext } from './context.js'
-import { PEER_LIMITS } from './limits.js'
+import type { MemberId } from '../../base/index.ts'
+import type { Timer } from '../../env/index.ts'
+import type { PeerContext } from './context.ts'
+import { PEER_LIMITS } from './limits.ts'
 
 /** A longer gap between two checks means that this process was stalled. That time does not count towards timeouts. */
 const OWN_PAUSE_MS = 1000

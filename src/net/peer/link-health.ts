@@ -1,9 +1,9 @@
 // Health of the link to one member: since when it is up, round trips and clock drift, with etcd's metrics and log
 // lines.
 
-import { type MemberId, formatMs, hexId } from '../../base/index.js'
-import type { PeerContext } from './context.js'
-import type { DialFailure } from './dial-failure.js'
+import { type MemberId, formatMs, hexId } from '../../base/index.ts'
+import type { PeerContext } from './context.ts'
+import type { DialFailure } from './dial-failure.ts'
 
 /** Clock difference to another member above which a warning is logged, as in etcd. */
 const DRIFT_MAX_MS = 1000

@@ -9,12 +9,12 @@ import {
 } from 'node:http2'
 import { type AddressInfo, type Server, type Socket, createServer } from 'node:net'
 import t, { type Test } from 'tap'
-import { runSeed, seededRandom, until } from '#support/base.js'
-import type { MemberLink, ResponseListener } from '../../env/index.js'
-import { HandClock } from '#support/env.js'
-import { SETTINGS, frame, hex, literal } from '#support/net/http2.js'
-import { framed } from '#support/net.js'
-import { type Keepalive, memberLinks } from './member-link.js'
+import { runSeed, seededRandom, until } from '#support/base.ts'
+import type { MemberLink, ResponseListener } from '../../env/index.ts'
+import { HandClock } from '#support/env.ts'
+import { SETTINGS, frame, hex, literal } from '#support/net/http2.ts'
+import { framed } from '#support/net.ts'
+import { type Keepalive, memberLinks } from './member-link.ts'
 
 const SEED = runSeed()
 const WINDOW_BYTES = 128 * 1024

@@ -1,12 +1,12 @@
 // The gRPC proxy's connection to the client port of one member. It dials on demand, also after a failure or GOAWAY, and
 // sends keepalive pings.
 
-import type { CallHeaders, Clock, MemberCall, MemberLink, ResponseListener, Timer } from '../../env/index.js'
-import { PreparedField } from '../hpack/index.js'
-import { Http2Error, IoBatcher } from '../http2/index.js'
-import type { DialOptions } from './dial.js'
-import { DialedChannel } from './dialed-channel.js'
-import { RelayedCall } from './relayed-call.js'
+import type { CallHeaders, Clock, MemberCall, MemberLink, ResponseListener, Timer } from '../../env/index.ts'
+import { PreparedField } from '../hpack/index.ts'
+import { Http2Error, IoBatcher } from '../http2/index.ts'
+import type { DialOptions } from './dial.ts'
+import { DialedChannel } from './dialed-channel.ts'
+import { RelayedCall } from './relayed-call.ts'
 
 export interface Keepalive {
   /** Silence after which a ping is sent. */

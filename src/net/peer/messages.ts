@@ -1,6 +1,6 @@
 // Assigns raft messages to lanes.
 
-import { raftpb } from '../../proto/index.js'
+import { raftpb } from '../../proto/index.ts'
 
 const { MessageType } = raftpb
 

@@ -1,11 +1,11 @@
 import t from 'tap'
-import { until } from '#support/base.js'
-import { index } from '../../base/index.js'
-import { quoratepeer, raftpb } from '../../proto/index.js'
-import { PEER_LIMITS } from './limits.js'
-import { type TestMember, connected, entries, join, message, startMember } from '#support/net/peer.js'
-import { HandClock } from '#support/env.js'
-import { matches } from '#support/match.js'
+import { until } from '#support/base.ts'
+import { index } from '../../base/index.ts'
+import { quoratepeer, raftpb } from '../../proto/index.ts'
+import { PEER_LIMITS } from './limits.ts'
+import { type TestMember, connected, entries, join, message, startMember } from '#support/net/peer.ts'
+import { HandClock } from '#support/env.ts'
+import { matches } from '#support/match.ts'
 
 const { MessageType } = raftpb
 /** A member that offers no detour. */

@@ -4,7 +4,7 @@
 // credit and pongs. So two members are connected by streams in both directions, and simultaneous dials do not conflict.
 // A member that cannot dial another one gets its connections by a detour (`routes.ts`).
 
-import { type MemberId, ORIGIN_REMEDY, hexId, originText, parseOrigin } from '../../base/index.js'
+import { type MemberId, ORIGIN_REMEDY, hexId, originText, parseOrigin } from '../../base/index.ts'
 import {
   type LinkProbe,
   type LeadershipRank,
@@ -16,18 +16,18 @@ import {
   type Service,
   type StreamCall,
   streamMethod,
-} from '../../env/index.js'
-import { quoratepeer, type raftpb } from '../../proto/index.js'
-import { AcceptedLane } from './accepted-lane.js'
-import { type AcceptedStream, AdmittedStreams, type ListedMembers } from './admission.js'
-import { AcceptedCallback } from './callback.js'
-import { type NetworkHooks, PeerContext } from './context.js'
-import { type ReceivedFrame, receivedFrameCodec } from './frames.js'
-import { type OriginAndServedFields, Past, PeerCode } from './handshake.js'
-import { identify } from './identify.js'
-import { Inbox } from './inbox.js'
-import { PEER_LIMITS } from './limits.js'
-import { isForLanes } from './messages.js'
+} from '../../env/index.ts'
+import { quoratepeer, type raftpb } from '../../proto/index.ts'
+import { AcceptedLane } from './accepted-lane.ts'
+import { type AcceptedStream, AdmittedStreams, type ListedMembers } from './admission.ts'
+import { AcceptedCallback } from './callback.ts'
+import { type NetworkHooks, PeerContext } from './context.ts'
+import { type ReceivedFrame, receivedFrameCodec } from './frames.ts'
+import { type OriginAndServedFields, Past, PeerCode } from './handshake.ts'
+import { identify } from './identify.ts'
+import { Inbox } from './inbox.ts'
+import { PEER_LIMITS } from './limits.ts'
+import { isForLanes } from './messages.ts'
 import type {
   LinkReport,
   LinkInspector,
@@ -35,14 +35,14 @@ import type {
   PeerNetworkOptions,
   RaftNetwork,
   TunnelServer,
-} from './options.js'
-import { Peer } from './peer.js'
-import { OLDER_RELEASE_TEXT, OLDEST_PEER_RELEASE } from './release.js'
-import { AcceptedSnapshot, IncomingSnapshots } from './snapshot-receiver.js'
-import { SnapshotSender } from './snapshot-sender.js'
-import type { AcceptedControlLane } from './tunnel.js'
-import { LinkDriver, type LinkOwner } from './link-driver.js'
-import { ThrottledWarnings } from './throttled-warnings.js'
+} from './options.ts'
+import { Peer } from './peer.ts'
+import { OLDER_RELEASE_TEXT, OLDEST_PEER_RELEASE } from './release.ts'
+import { AcceptedSnapshot, IncomingSnapshots } from './snapshot-receiver.ts'
+import { SnapshotSender } from './snapshot-sender.ts'
+import type { AcceptedControlLane } from './tunnel.ts'
+import { LinkDriver, type LinkOwner } from './link-driver.ts'
+import { ThrottledWarnings } from './throttled-warnings.ts'
 
 const { RaftService, QueryService } = quoratepeer
 

@@ -3,7 +3,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { RequestOptions } from 'node:https'
 import type { Socket } from 'node:net'
-import type { ClusterId, HistoryName, MemberId, Origin } from '../../base/index.js'
+import type { ClusterId, HistoryName, MemberId, Origin } from '../../base/index.ts'
 import type {
   Clock,
   LabelledMetrics,
@@ -13,11 +13,11 @@ import type {
   Random,
   LeadershipRank,
   Service,
-} from '../../env/index.js'
-import type { quoratepeer, raftpb } from '../../proto/index.js'
-import type { Sockets } from '../sockets.js'
-import type { PeerDialTls } from '../tls/peer-tls.js'
-import type { DialCause } from './dial-failure.js'
+} from '../../env/index.ts'
+import type { quoratepeer, raftpb } from '../../proto/index.ts'
+import type { Sockets } from '../sockets.ts'
+import type { PeerDialTls } from '../tls/peer-tls.ts'
+import type { DialCause } from './dial-failure.ts'
 
 /** The gRPC server of the peer port. */
 export interface TunnelServer {

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { memberId } from '../../base/index.js'
-import { PeerLiveness } from './peer-liveness.js'
+import { memberId } from '../../base/index.ts'
+import { PeerLiveness } from './peer-liveness.ts'
 
 const setup = () => {
   const state = { isHeard: true, reports: 0 }

@@ -3,10 +3,10 @@
 // Silence proves nothing, and neither does one broken connection. A process counts as gone when its own streams have
 // ended and a dial is refused or closed before the handshake, or when another process has taken its place.
 
-import type { MemberId } from '../../base/index.js'
-import type { LeadershipRank } from '../../env/index.js'
-import type { NetworkHooks } from './context.js'
-import type { FailoverHandshakeFields } from './handshake.js'
+import type { MemberId } from '../../base/index.ts'
+import type { LeadershipRank } from '../../env/index.ts'
+import type { NetworkHooks } from './context.ts'
+import type { FailoverHandshakeFields } from './handshake.ts'
 
 export class PeerLiveness {
   /** Whether the member takes part in fast failover, as of its last handshake; undefined before the first. */

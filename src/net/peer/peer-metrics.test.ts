@@ -1,8 +1,8 @@
 import t from 'tap'
-import { NO_MEMBER, memberId } from '../../base/index.js'
-import { PEER_LIMITS } from './limits.js'
-import { PeerMetrics } from './peer-metrics.js'
-import { TestMetrics } from '#support/net/peer.js'
+import { NO_MEMBER, memberId } from '../../base/index.ts'
+import { PEER_LIMITS } from './limits.ts'
+import { PeerMetrics } from './peer-metrics.ts'
+import { TestMetrics } from '#support/net/peer.ts'
 
 const idOf = (n: number) => memberId(BigInt(n))
 

@@ -1,8 +1,8 @@
 // etcd's metrics of the network between members.
 
-import { type MemberId, NO_MEMBER, hexId } from '../../base/index.js'
-import { type LabelledMetrics, exponentialBuckets, noMetrics } from '../../env/index.js'
-import { PEER_LIMITS } from './limits.js'
+import { type MemberId, NO_MEMBER, hexId } from '../../base/index.ts'
+import { type LabelledMetrics, exponentialBuckets, noMetrics } from '../../env/index.ts'
+import { PEER_LIMITS } from './limits.ts'
 
 /** Metrics of one other member. */
 export type PeerInstruments = Readonly<ReturnType<ReturnType<typeof registerFamilies>>>

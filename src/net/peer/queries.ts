@@ -8,7 +8,7 @@ import {
   hexId,
   originsDiffer,
   parseOrigin,
-} from '../../base/index.js'
+} from '../../base/index.ts'
 import {
   Code,
   type Method,
@@ -19,18 +19,18 @@ import {
   type Service,
   type Status,
   noMetrics,
-} from '../../env/index.js'
-import { quoratepeer } from '../../proto/index.js'
-import { PreparedField } from '../hpack/index.js'
-import { PeerContext, type Route } from './context.js'
-import type { DialCause } from './dial-failure.js'
-import { DialedCall } from './dialed-call.js'
-import type { DialedChannel } from './dialed-channel.js'
-import { PeerCode, REMOVED_TEXT, codeText } from './handshake.js'
-import { identifyPeerOnRoute, grpcNotForwardedText } from './identify.js'
-import { PEER_LIMITS } from './limits.js'
-import type { HistoryJudge, PeerNetworkOptions } from './options.js'
-import { OLDER_RELEASE_TEXT, isOlderRelease } from './release.js'
+} from '../../env/index.ts'
+import { quoratepeer } from '../../proto/index.ts'
+import { PreparedField } from '../hpack/index.ts'
+import { PeerContext, type Route } from './context.ts'
+import type { DialCause } from './dial-failure.ts'
+import { DialedCall } from './dialed-call.ts'
+import type { DialedChannel } from './dialed-channel.ts'
+import { PeerCode, REMOVED_TEXT, codeText } from './handshake.ts'
+import { identifyPeerOnRoute, grpcNotForwardedText } from './identify.ts'
+import { PEER_LIMITS } from './limits.ts'
+import type { HistoryJudge, PeerNetworkOptions } from './options.ts'
+import { OLDER_RELEASE_TEXT, isOlderRelease } from './release.ts'
 
 const CLUSTER = 'quorate-cluster-id'
 const FROM = 'quorate-from-id'

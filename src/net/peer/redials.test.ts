@@ -1,6 +1,6 @@
 import t from 'tap'
-import { HandClock } from '#support/env.js'
-import { RedialThrottle } from './redials.js'
+import { HandClock } from '#support/env.ts'
+import { RedialThrottle } from './redials.ts'
 
 t.test('secure redials take a turn each, in order; a lone or a plain one does not wait', async (t) => {
   const clock = new HandClock()

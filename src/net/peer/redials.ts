@@ -4,7 +4,7 @@
 // Rejected: exponential backoff. It delays the link after a certificate is fixed, and the load still grows with the
 // number of members.
 
-import type { Clock, Timer } from '../../env/index.js'
+import type { Clock, Timer } from '../../env/index.ts'
 
 const SECURE = /^(https|unixs):/i
 

@@ -1,15 +1,15 @@
 // One gRPC call that the proxy passes on. Unlike a `DialedCall` it leaves messages encoded, can hand them over in
 // pieces, and lets its owner steer the flow-control window.
 
-import { poison } from '../../base/index.js'
-import { Code, type MemberCall, type ResponseListener, type Status } from '../../env/index.js'
-import { MESSAGE_HEAD_BYTES } from '../grpc/framing.js'
-import { grpcStatuses } from '../grpc/grpc-text.js'
-import type { HeaderField, PreparedField } from '../hpack/index.js'
-import { type DialedConnection, Http2Error, type Http2Stream, type ResponseReceiver } from '../http2/index.js'
-import { readUint32, writeUint32 } from '../http2/protocol.js'
-import type { QueuedCall, DialedChannel } from './dialed-channel.js'
-import { NO_STATUS, grpcStatusIn, httpFailureIn, resetStatus } from './response-status.js'
+import { poison } from '../../base/index.ts'
+import { Code, type MemberCall, type ResponseListener, type Status } from '../../env/index.ts'
+import { MESSAGE_HEAD_BYTES } from '../grpc/framing.ts'
+import { grpcStatuses } from '../grpc/grpc-text.ts'
+import type { HeaderField, PreparedField } from '../hpack/index.ts'
+import { type DialedConnection, Http2Error, type Http2Stream, type ResponseReceiver } from '../http2/index.ts'
+import { readUint32, writeUint32 } from '../http2/protocol.ts'
+import type { QueuedCall, DialedChannel } from './dialed-channel.ts'
+import { NO_STATUS, grpcStatusIn, httpFailureIn, resetStatus } from './response-status.ts'
 
 /** Scratch buffer for the 5-byte prefix of a message. All calls can share it, because streams copy it. */
 const HEAD = new Uint8Array(MESSAGE_HEAD_BYTES)

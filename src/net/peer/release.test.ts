@@ -1,12 +1,12 @@
 // The refusal of members whose release is too old. test/integration/upgrade/older-members.test.ts has a real one.
 import t from 'tap'
-import { seededRandom, until } from '#support/base.js'
-import { matches } from '#support/match.js'
-import { type TestMember, connected, join, message, startMember } from '#support/net/peer.js'
-import { messageOf, quoratepeer, raftpb } from '../../proto/index.js'
-import { PeerContext } from './context.js'
-import { GrpcPeerNetwork } from './network.js'
-import { OLDER_RELEASE_TEXT, OLDEST_PEER_RELEASE, isFromOlderRelease, isOlderRelease } from './release.js'
+import { seededRandom, until } from '#support/base.ts'
+import { matches } from '#support/match.ts'
+import { type TestMember, connected, join, message, startMember } from '#support/net/peer.ts'
+import { messageOf, quoratepeer, raftpb } from '../../proto/index.ts'
+import { PeerContext } from './context.ts'
+import { GrpcPeerNetwork } from './network.ts'
+import { OLDER_RELEASE_TEXT, OLDEST_PEER_RELEASE, isFromOlderRelease, isOlderRelease } from './release.ts'
 
 const MIB = 1024 * 1024
 const REFUSED = 'refused a member of an older release'

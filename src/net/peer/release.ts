@@ -1,7 +1,7 @@
 // Decides whether another member's release of quorate is too old to run beside this one.
 
-import { BUILD, isLowerVersion, isVersion } from '../../base/index.js'
-import type { quoratepeer } from '../../proto/index.js'
+import { BUILD, isLowerVersion, isVersion } from '../../base/index.ts'
+import type { quoratepeer } from '../../proto/index.ts'
 
 /** Oldest release that may run beside this one. Each release raises it (docs/internals/releasing.md). */
 export const OLDEST_PEER_RELEASE = '0.11.0'

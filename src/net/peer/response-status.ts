@@ -1,9 +1,9 @@
 // Reads the status of a dialled call from its header fields, or from the reset of its stream.
 
-import { Code, type Status } from '../../env/index.js'
-import { headerText } from '../grpc/header-text.js'
-import type { HeaderField } from '../hpack/index.js'
-import { Http2Error } from '../http2/index.js'
+import { Code, type Status } from '../../env/index.ts'
+import { headerText } from '../grpc/header-text.ts'
+import type { HeaderField } from '../hpack/index.ts'
+import { Http2Error } from '../http2/index.ts'
 
 const OK: Status = { code: Code.ok, message: '' }
 

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { PEER_LIMITS } from './limits.js'
-import { Routes } from './routes.js'
+import { PEER_LIMITS } from './limits.ts'
+import { Routes } from './routes.ts'
 
 const CALLBACK = { url: 'callback', isDetour: true, connect: () => undefined as never }
 

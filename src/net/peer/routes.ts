@@ -8,9 +8,9 @@
 // lasts, the better routes are probed one at a time. A URL of the second kind is probed before a lane uses it, so that
 // an outdated one never delays a link.
 
-import type { Route } from './context.js'
-import type { DialCause, DialFailure } from './dial-failure.js'
-import { PEER_LIMITS } from './limits.js'
+import type { Route } from './context.ts'
+import type { DialCause, DialFailure } from './dial-failure.ts'
+import { PEER_LIMITS } from './limits.ts'
 
 /** etcd's default of --initial-advertise-peer-urls, which says nothing about where a member is. */
 const DEFAULT_URL = 'http://localhost:2380'

@@ -1,7 +1,7 @@
 // Transfers that take many times their timeouts, on links that carry bytes all the time.
 import t, { type Test } from 'tap'
-import { until } from '#support/base.js'
-import { HandClock } from '#support/env.js'
+import { until } from '#support/base.ts'
+import { HandClock } from '#support/env.ts'
 import {
   Source,
   type TestMember,
@@ -10,10 +10,10 @@ import {
   message,
   snapshotMessage,
   startMember,
-} from '#support/net/peer.js'
-import { SlowLink } from '#support/net/slow-link.js'
-import { raftpb } from '../../proto/index.js'
-import { PEER_LIMITS } from './limits.js'
+} from '#support/net/peer.ts'
+import { SlowLink } from '#support/net/slow-link.ts'
+import { raftpb } from '../../proto/index.ts'
+import { PEER_LIMITS } from './limits.ts'
 
 const KB = 1000
 const LOST = 'lost TCP streaming connection with remote peer'

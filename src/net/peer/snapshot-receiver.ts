@@ -3,19 +3,19 @@
 // total size.
 
 import { crc32c } from '@node-rs/crc32'
-import { type MemberId, NO_MEMBER, RingQueue, hexId, errorText, formatMs, humanBytes } from '../../base/index.js'
+import { type MemberId, NO_MEMBER, RingQueue, hexId, errorText, formatMs, humanBytes } from '../../base/index.ts'
 import {
   Code,
   type PeerReceiver,
   type IncomingSnapshotWriter,
   type StreamCall,
   type StreamHandler,
-} from '../../env/index.js'
-import { MalformedMessage, messageOf, quoratepeer, raftpb } from '../../proto/index.js'
-import type { AcceptedStream, AdmittedStreams } from './admission.js'
-import type { PeerContext } from './context.js'
-import { Lane, PeerCode, buildHelloAck, codeText } from './handshake.js'
-import { PEER_LIMITS } from './limits.js'
+} from '../../env/index.ts'
+import { MalformedMessage, messageOf, quoratepeer, raftpb } from '../../proto/index.ts'
+import type { AcceptedStream, AdmittedStreams } from './admission.ts'
+import type { PeerContext } from './context.ts'
+import { Lane, PeerCode, buildHelloAck, codeText } from './handshake.ts'
+import { PEER_LIMITS } from './limits.ts'
 
 const { SnapshotCode, SnapshotReply } = quoratepeer
 

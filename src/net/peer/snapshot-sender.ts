@@ -7,13 +7,13 @@
 //   -> SnapshotEnd      <- SnapshotResult
 
 import { crc32c } from '@node-rs/crc32'
-import { type MemberId, formatMs, hexId, errorText, humanBytes, poison } from '../../base/index.js'
-import { Writer, messageOf, quoratepeer, raftpb } from '../../proto/index.js'
-import type { PeerContext, Route } from './context.js'
-import { type CallListener, DialedCall } from './dialed-call.js'
-import type { DialedChannel } from './dialed-channel.js'
-import { Lane, PeerCode, codeText } from './handshake.js'
-import { PEER_LIMITS } from './limits.js'
+import { type MemberId, formatMs, hexId, errorText, humanBytes, poison } from '../../base/index.ts'
+import { Writer, messageOf, quoratepeer, raftpb } from '../../proto/index.ts'
+import type { PeerContext, Route } from './context.ts'
+import { type CallListener, DialedCall } from './dialed-call.ts'
+import type { DialedChannel } from './dialed-channel.ts'
+import { Lane, PeerCode, codeText } from './handshake.ts'
+import { PEER_LIMITS } from './limits.ts'
 
 const { RaftService, SnapshotCode } = quoratepeer
 const PATH = `/${RaftService.name}/${RaftService.methods.installSnapshot.name}`

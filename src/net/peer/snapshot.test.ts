@@ -1,7 +1,7 @@
 import t from 'tap'
-import { until } from '#support/base.js'
-import { raftpb } from '../../proto/index.js'
-import { PEER_LIMITS } from './limits.js'
+import { until } from '#support/base.ts'
+import { raftpb } from '../../proto/index.ts'
+import { PEER_LIMITS } from './limits.ts'
 import {
   Source,
   type TestMember,
@@ -11,9 +11,9 @@ import {
   message,
   snapshotMessage,
   startMember,
-} from '#support/net/peer.js'
-import { HandClock } from '#support/env.js'
-import { matches } from '#support/match.js'
+} from '#support/net/peer.ts'
+import { HandClock } from '#support/env.ts'
+import { matches } from '#support/match.ts'
 
 const { MessageType } = raftpb
 

@@ -1,7 +1,7 @@
 // Rate-limits warnings about other members, which would otherwise repeat with every dial.
 
-import type { LogFields } from '../../env/index.js'
-import type { PeerContext } from './context.js'
+import type { LogFields } from '../../env/index.ts'
+import type { PeerContext } from './context.ts'
 
 /** Interval after which the same complaint is logged again. */
 export const WARNING_REPEAT_MS = 30_000

@@ -1,11 +1,11 @@
 // Tests --raft-read-timeout, --raft-write-timeout and the local address on a link through a proxy that can stall.
 import { type AddressInfo, type Socket, connect, createServer } from 'node:net'
 import t, { type Test } from 'tap'
-import { until } from '#support/base.js'
-import { raftpb } from '../../proto/index.js'
-import type { PeerNetworkOptions } from './options.js'
-import { type TestMember, entries, message, startMember } from '#support/net/peer.js'
-import { HandClock } from '#support/env.js'
+import { until } from '#support/base.ts'
+import { raftpb } from '../../proto/index.ts'
+import type { PeerNetworkOptions } from './options.ts'
+import { type TestMember, entries, message, startMember } from '#support/net/peer.ts'
+import { HandClock } from '#support/env.ts'
 
 /** Forwards connections to a port until it is stalled: then it reads nothing any more. */
 const startWire = async (t: Test, port: number) => {

@@ -3,9 +3,9 @@
 
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
-import { bufferOf } from '../../base/index.js'
-import type { quoratepeer } from '../../proto/index.js'
-import { PEER_LIMITS } from './limits.js'
+import { bufferOf } from '../../base/index.ts'
+import type { quoratepeer } from '../../proto/index.ts'
+import { PEER_LIMITS } from './limits.ts'
 
 /** The stream that carries a tunnel. */
 export interface TunnelTransport {

@@ -3,13 +3,13 @@
 import { type Agent, type ClientRequest, type OutgoingHttpHeaders, request as httpRequest } from 'node:http'
 import { type Agent as SecureAgent, type RequestOptions, request as httpsRequest } from 'node:https'
 import { isIP } from 'node:net'
-import { type MemberId, hexId, memberAddress } from '../../base/index.js'
-import { type HttpResponse, plainAgent, requestMember, secureAgent } from '../http-client.js'
-import { socketLookup } from '../name-lookup.js'
-import type { PeerContext } from '../peer/context.js'
-import { PEER_LIMITS } from '../peer/limits.js'
-import { QUORATE_PEER_HEADER } from './headers.js'
-import { ETCD_LINK_LIMITS } from './limits.js'
+import { type MemberId, hexId, memberAddress } from '../../base/index.ts'
+import { type HttpResponse, plainAgent, requestMember, secureAgent } from '../http-client.ts'
+import { socketLookup } from '../name-lookup.ts'
+import type { PeerContext } from '../peer/context.ts'
+import { PEER_LIMITS } from '../peer/limits.ts'
+import { QUORATE_PEER_HEADER } from './headers.ts'
+import { ETCD_LINK_LIMITS } from './limits.ts'
 
 /** Idle timeout of our keep-alive connections; below the 5 s after which etcd would close them. */
 const IDLE_MS = 4000

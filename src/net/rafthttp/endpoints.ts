@@ -3,19 +3,19 @@
 // and 410 only to members that were removed.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { type MemberId, hexId, memberId } from '../../base/index.js'
-import { isFatal } from '../../env/index.js'
-import { MalformedMessage, type quoratepeer, raftpb } from '../../proto/index.js'
-import type { ThrottledWarnings } from '../peer/throttled-warnings.js'
-import type { PeerContext } from '../peer/context.js'
-import { PeerCode, areUrls, isCompatible, refusalLog } from '../peer/handshake.js'
-import { PEER_LIMITS } from '../peer/limits.js'
-import type { IncomingSnapshots } from '../peer/snapshot-receiver.js'
-import { QUORATE_PEER_HEADER, helloFromHeaders, parseHeaderId, isFromQuorate } from './headers.js'
-import { ETCD_LINK_LIMITS } from './limits.js'
-import { RequestBody } from './request-body.js'
-import { receiveSnapshot } from './snapshot-receiver.js'
-import type { StreamKind } from './stream-codecs.js'
+import { type MemberId, hexId, memberId } from '../../base/index.ts'
+import { isFatal } from '../../env/index.ts'
+import { MalformedMessage, type quoratepeer, raftpb } from '../../proto/index.ts'
+import type { ThrottledWarnings } from '../peer/throttled-warnings.ts'
+import type { PeerContext } from '../peer/context.ts'
+import { PeerCode, areUrls, isCompatible, refusalLog } from '../peer/handshake.ts'
+import { PEER_LIMITS } from '../peer/limits.ts'
+import type { IncomingSnapshots } from '../peer/snapshot-receiver.ts'
+import { QUORATE_PEER_HEADER, helloFromHeaders, parseHeaderId, isFromQuorate } from './headers.ts'
+import { ETCD_LINK_LIMITS } from './limits.ts'
+import { RequestBody } from './request-body.ts'
+import { receiveSnapshot } from './snapshot-receiver.ts'
+import type { StreamKind } from './stream-codecs.ts'
 
 /** What the endpoints need from `EtcdLinks`. */
 export interface EndpointOwner {

@@ -1,19 +1,19 @@
 // The link to one member in etcd's protocol: streams in both directions, and single POSTs while no stream is open.
 
 import type { ServerResponse } from 'node:http'
-import type { MemberId } from '../../base/index.js'
-import { raftpb } from '../../proto/index.js'
-import type { DialFailure } from '../peer/dial-failure.js'
-import { LinkHealth, UNHEALTHY_LOG_INTERVAL_MS } from '../peer/link-health.js'
-import type { LinkReport } from '../peer/options.js'
-import { versionFromHeaders } from './headers.js'
-import { ETCD_LINK_LIMITS } from './limits.js'
-import { RaftMessagePoster } from './posts.js'
-import { probe, probeTunnel } from './probe.js'
-import type { StreamKind } from './stream-codecs.js'
-import { type StreamReaderParts, type EtcdStreamOwner, EtcdStreamReader } from './stream-reader.js'
-import { EtcdStreamWriter } from './stream-writer.js'
-import { UrlPicker } from './url-picker.js'
+import type { MemberId } from '../../base/index.ts'
+import { raftpb } from '../../proto/index.ts'
+import type { DialFailure } from '../peer/dial-failure.ts'
+import { LinkHealth, UNHEALTHY_LOG_INTERVAL_MS } from '../peer/link-health.ts'
+import type { LinkReport } from '../peer/options.ts'
+import { versionFromHeaders } from './headers.ts'
+import { ETCD_LINK_LIMITS } from './limits.ts'
+import { RaftMessagePoster } from './posts.ts'
+import { probe, probeTunnel } from './probe.ts'
+import type { StreamKind } from './stream-codecs.ts'
+import { type StreamReaderParts, type EtcdStreamOwner, EtcdStreamReader } from './stream-reader.ts'
+import { EtcdStreamWriter } from './stream-writer.ts'
+import { UrlPicker } from './url-picker.ts'
 
 const { MessageType } = raftpb
 

@@ -2,12 +2,12 @@
 // crash nor leak, and its other links must keep working.
 
 import t from 'tap'
-import { hexId, index, memberId } from '../../base/index.js'
-import { seededRandom, until } from '#support/base.js'
-import { raftpb } from '../../proto/index.js'
-import { connected, entries, message, snapshotMessage } from '#support/net/peer.js'
-import { writeLengthPrefixed } from './stream-codecs.js'
-import { FakeEtcd, startSwitched } from '#support/net/rafthttp.js'
+import { hexId, index, memberId } from '../../base/index.ts'
+import { seededRandom, until } from '#support/base.ts'
+import { raftpb } from '../../proto/index.ts'
+import { connected, entries, message, snapshotMessage } from '#support/net/peer.ts'
+import { writeLengthPrefixed } from './stream-codecs.ts'
+import { FakeEtcd, startSwitched } from '#support/net/rafthttp.ts'
 
 const { MessageType } = raftpb
 const ROUNDS = Number(process.env['FUZZ_ROUNDS'] ?? 200)

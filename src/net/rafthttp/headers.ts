@@ -2,9 +2,9 @@
 // etcd members.
 
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
-import { clusterId, memberId } from '../../base/index.js'
-import { quoratepeer } from '../../proto/index.js'
-import { PROTOCOL_VERSION } from '../peer/handshake.js'
+import { clusterId, memberId } from '../../base/index.ts'
+import { quoratepeer } from '../../proto/index.ts'
+import { PROTOCOL_VERSION } from '../peer/handshake.ts'
 
 const MARKER = 'X-Quorate-Peer-Protocol'
 

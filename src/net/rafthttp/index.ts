@@ -1,1 +1,1 @@
-export { createPeerNetwork } from './switch.js'
+export { createPeerNetwork } from './switch.ts'

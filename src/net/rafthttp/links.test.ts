@@ -1,15 +1,15 @@
 // Links between quorate and etcd members, on loopback sockets.
 
 import t, { type Test } from 'tap'
-import { until } from '#support/base.js'
-import { hexId, index, memberId, term } from '../../base/index.js'
-import { PeerUnavailable } from '../../env/index.js'
-import { FAR_MS, HandClock } from '#support/env.js'
-import { matches, rejects } from '#support/match.js'
-import { quoratepeer, raftpb } from '../../proto/index.js'
-import { type TestMember, connected, entries, join, message, startMember } from '#support/net/peer.js'
-import { ETCD_LINK_LIMITS } from './limits.js'
-import { FakeEtcd, startSwitched } from '#support/net/rafthttp.js'
+import { until } from '#support/base.ts'
+import { hexId, index, memberId, term } from '../../base/index.ts'
+import { PeerUnavailable } from '../../env/index.ts'
+import { FAR_MS, HandClock } from '#support/env.ts'
+import { matches, rejects } from '#support/match.ts'
+import { quoratepeer, raftpb } from '../../proto/index.ts'
+import { type TestMember, connected, entries, join, message, startMember } from '#support/net/peer.ts'
+import { ETCD_LINK_LIMITS } from './limits.ts'
+import { FakeEtcd, startSwitched } from '#support/net/rafthttp.ts'
 
 const { MessageType } = raftpb
 

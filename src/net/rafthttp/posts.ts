@@ -9,16 +9,16 @@
 // Rejected: a new connection for each forwarded request, which triples the CPU time of a call.
 
 import type { ClientRequest } from 'node:http'
-import { type MemberId, RingQueue, splitBytes } from '../../base/index.js'
-import { raftpb } from '../../proto/index.js'
-import type { PeerContext } from '../peer/context.js'
-import { requestFailure } from '../peer/dial-failure.js'
-import { isForwarded } from '../peer/messages.js'
-import type { Dialer } from './dialer.js'
-import { speaksEtcd } from './headers.js'
-import { ETCD_LINK_LIMITS } from './limits.js'
-import { readText } from './response-text.js'
-import type { UrlPicker } from './url-picker.js'
+import { type MemberId, RingQueue, splitBytes } from '../../base/index.ts'
+import { raftpb } from '../../proto/index.ts'
+import type { PeerContext } from '../peer/context.ts'
+import { requestFailure } from '../peer/dial-failure.ts'
+import { isForwarded } from '../peer/messages.ts'
+import type { Dialer } from './dialer.ts'
+import { speaksEtcd } from './headers.ts'
+import { ETCD_LINK_LIMITS } from './limits.ts'
+import { readText } from './response-text.ts'
+import type { UrlPicker } from './url-picker.ts'
 
 export interface PostOwner {
   readonly id: MemberId

@@ -1,11 +1,11 @@
 // Probes an etcd member: its round trip, how far its clock is off, and whether its URL would carry our tunnel.
 
-import { type MemberId, NO_MEMBER } from '../../base/index.js'
-import { requestFailure } from '../peer/dial-failure.js'
-import { TUNNEL_PATH } from '../peer/http-tunnel.js'
-import type { LinkHealth } from '../peer/link-health.js'
-import { isFromQuorate } from './headers.js'
-import type { StreamReaderParts } from './stream-reader.js'
+import { type MemberId, NO_MEMBER } from '../../base/index.ts'
+import { requestFailure } from '../peer/dial-failure.ts'
+import { TUNNEL_PATH } from '../peer/http-tunnel.ts'
+import type { LinkHealth } from '../peer/link-health.ts'
+import { isFromQuorate } from './headers.ts'
+import type { StreamReaderParts } from './stream-reader.ts'
 
 const PATH = '/raft/probing'
 const NOW = /"Now":"([^"]+)"/

@@ -1,13 +1,13 @@
 import { Agent, type IncomingMessage, type ServerResponse, createServer } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import t, { type Test } from 'tap'
-import { clusterId, leaseId, memberId } from '../../base/index.js'
-import { seededRandom } from '#support/base.js'
-import { PeerUnavailable, type QueryMethod } from '../../env/index.js'
-import { FAR_MS, HandClock } from '#support/env.js'
-import { matches, rejects } from '#support/match.js'
-import { errors, quoratepeer } from '../../proto/index.js'
-import { queryEtcd } from './queries.js'
+import { clusterId, leaseId, memberId } from '../../base/index.ts'
+import { seededRandom } from '#support/base.ts'
+import { PeerUnavailable, type QueryMethod } from '../../env/index.ts'
+import { FAR_MS, HandClock } from '#support/env.ts'
+import { matches, rejects } from '#support/match.ts'
+import { errors, quoratepeer } from '../../proto/index.ts'
+import { queryEtcd } from './queries.ts'
 
 const { QueryCode } = quoratepeer
 const { methods } = quoratepeer.QueryService

@@ -2,8 +2,8 @@
 // (etcd server/lease/leasehttp/http.go, server/etcdserver/cluster_util.go, corrupt.go).
 
 import type { RequestOptions } from 'node:https'
-import { type ClusterId, hexId, isObject } from '../../base/index.js'
-import { type Clock, Code, PeerUnavailable, type QueryMethod, type Status } from '../../env/index.js'
+import { type ClusterId, hexId, isObject } from '../../base/index.ts'
+import { type Clock, Code, PeerUnavailable, type QueryMethod, type Status } from '../../env/index.ts'
 import {
   type MemberRecord,
   decodeMemberListJson,
@@ -12,8 +12,8 @@ import {
   leasepb,
   messageOf,
   quoratepeer,
-} from '../../proto/index.js'
-import { type HttpResponse, requestMember } from '../http-client.js'
+} from '../../proto/index.ts'
+import { type HttpResponse, requestMember } from '../http-client.ts'
 
 const { QueryCode, QueryService, QueryStatus } = quoratepeer
 const { methods } = QueryService

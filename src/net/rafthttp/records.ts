@@ -1,7 +1,7 @@
 // Reads records of known length from bytes that arrive in pieces of any size.
 
-import { EMPTY_BYTES } from '../../base/index.js'
-import { MalformedMessage } from '../../proto/index.js'
+import { EMPTY_BYTES } from '../../base/index.ts'
+import { MalformedMessage } from '../../proto/index.ts'
 
 /** A reader of one stream: yields the number of bytes that it needs next, and gets exactly these. */
 export type RecordParser = Generator<number, void, Uint8Array>

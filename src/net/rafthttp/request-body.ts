@@ -1,7 +1,7 @@
 // Reads the body of an incoming request piece by piece, with a timeout.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import type { PeerContext } from '../peer/context.js'
+import type { PeerContext } from '../peer/context.ts'
 
 export class RequestBody {
   readonly #context: PeerContext

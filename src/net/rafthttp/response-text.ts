@@ -1,5 +1,5 @@
 import type { IncomingMessage } from 'node:http'
-import { ETCD_LINK_LIMITS } from './limits.js'
+import { ETCD_LINK_LIMITS } from './limits.ts'
 
 /**
  * Reads the text of a short response, without the line feed at its end. Resolves with what has arrived when the

@@ -1,13 +1,13 @@
 // Receives a snapshot from an etcd member: the raft message and then the database file, in one request.
 
-import { type MemberId, errorText } from '../../base/index.js'
-import type { IncomingSnapshotWriter } from '../../env/index.js'
-import { MalformedMessage, raftpb } from '../../proto/index.js'
-import type { PeerContext } from '../peer/context.js'
-import type { IncomingSnapshots } from '../peer/snapshot-receiver.js'
-import { ETCD_LINK_LIMITS } from './limits.js'
-import { LENGTH_BYTES, type RecordParser, RecordReader, readNumber } from './records.js'
-import type { RequestBody } from './request-body.js'
+import { type MemberId, errorText } from '../../base/index.ts'
+import type { IncomingSnapshotWriter } from '../../env/index.ts'
+import { MalformedMessage, raftpb } from '../../proto/index.ts'
+import type { PeerContext } from '../peer/context.ts'
+import type { IncomingSnapshots } from '../peer/snapshot-receiver.ts'
+import { ETCD_LINK_LIMITS } from './limits.ts'
+import { LENGTH_BYTES, type RecordParser, RecordReader, readNumber } from './records.ts'
+import type { RequestBody } from './request-body.ts'
 
 export interface UploadRefusal {
   readonly status: number

@@ -2,15 +2,15 @@
 // server/etcdserver/api/rafthttp/snapshot_sender.go).
 
 import type { ClientRequest, IncomingMessage } from 'node:http'
-import { type MemberId, formatMs, hexId, humanBytes, splitBytes } from '../../base/index.js'
-import type { raftpb } from '../../proto/index.js'
-import type { PeerContext } from '../peer/context.js'
-import { requestFailure } from '../peer/dial-failure.js'
-import { PEER_LIMITS } from '../peer/limits.js'
-import type { Dialer } from './dialer.js'
-import { ETCD_LINK_LIMITS } from './limits.js'
-import { readText } from './response-text.js'
-import { writeLengthPrefixed } from './stream-codecs.js'
+import { type MemberId, formatMs, hexId, humanBytes, splitBytes } from '../../base/index.ts'
+import type { raftpb } from '../../proto/index.ts'
+import type { PeerContext } from '../peer/context.ts'
+import { requestFailure } from '../peer/dial-failure.ts'
+import { PEER_LIMITS } from '../peer/limits.ts'
+import type { Dialer } from './dialer.ts'
+import { ETCD_LINK_LIMITS } from './limits.ts'
+import { readText } from './response-text.ts'
+import { writeLengthPrefixed } from './stream-codecs.ts'
 
 /** Position and bytes of the magic number in a bbolt file. */
 const MAGIC_AT = 16

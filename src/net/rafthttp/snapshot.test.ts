@@ -2,11 +2,11 @@
 
 import { createHash } from 'node:crypto'
 import t, { type Test } from 'tap'
-import { seededRandom, until } from '#support/base.js'
-import { raftpb } from '../../proto/index.js'
-import { Source, type TestMember, TestReceipt, snapshotMessage } from '#support/net/peer.js'
-import { writeLengthPrefixed } from './stream-codecs.js'
-import { FakeEtcd, startSwitched } from '#support/net/rafthttp.js'
+import { seededRandom, until } from '#support/base.ts'
+import { raftpb } from '../../proto/index.ts'
+import { Source, type TestMember, TestReceipt, snapshotMessage } from '#support/net/peer.ts'
+import { writeLengthPrefixed } from './stream-codecs.ts'
+import { FakeEtcd, startSwitched } from '#support/net/rafthttp.ts'
 
 const MIB = 1024 * 1024
 

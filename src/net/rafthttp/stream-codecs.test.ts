@@ -1,10 +1,10 @@
 import t from 'tap'
-import { hexId, index, memberId, term } from '../../base/index.js'
-import { runSeed, seededRandom } from '#support/base.js'
-import { MalformedMessage, raftpb } from '../../proto/index.js'
-import { entries, message } from '#support/net/peer.js'
-import { RecordReader } from './records.js'
-import { type StreamKind, encoderOf, parserOf } from './stream-codecs.js'
+import { hexId, index, memberId, term } from '../../base/index.ts'
+import { runSeed, seededRandom } from '#support/base.ts'
+import { MalformedMessage, raftpb } from '../../proto/index.ts'
+import { entries, message } from '#support/net/peer.ts'
+import { RecordReader } from './records.ts'
+import { type StreamKind, encoderOf, parserOf } from './stream-codecs.ts'
 
 const ROUNDS = Number(process.env['FUZZ_ROUNDS'] ?? 2000)
 const SEED = runSeed()

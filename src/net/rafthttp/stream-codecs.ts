@@ -17,10 +17,10 @@ import {
   index as toIndex,
   type Index,
   type Term,
-} from '../../base/index.js'
-import { MalformedMessage, raftpb } from '../../proto/index.js'
-import { ETCD_LINK_LIMITS } from './limits.js'
-import { LENGTH_BYTES, type RecordParser, numberBytes, readNumber } from './records.js'
+} from '../../base/index.ts'
+import { MalformedMessage, raftpb } from '../../proto/index.ts'
+import { ETCD_LINK_LIMITS } from './limits.ts'
+import { LENGTH_BYTES, type RecordParser, numberBytes, readNumber } from './records.ts'
 
 const { MessageType } = raftpb
 

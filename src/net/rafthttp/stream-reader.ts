@@ -7,27 +7,27 @@
 //                       waiting <---------+
 
 import type { ClientRequest, IncomingMessage } from 'node:http'
-import { type MemberId, hexId, errorText } from '../../base/index.js'
-import type { Timer } from '../../env/index.js'
-import { MalformedMessage, type raftpb } from '../../proto/index.js'
-import type { ThrottledWarnings } from '../peer/throttled-warnings.js'
-import type { PeerContext } from '../peer/context.js'
+import { type MemberId, hexId, errorText } from '../../base/index.ts'
+import type { Timer } from '../../env/index.ts'
+import { MalformedMessage, type raftpb } from '../../proto/index.ts'
+import type { ThrottledWarnings } from '../peer/throttled-warnings.ts'
+import type { PeerContext } from '../peer/context.ts'
 import {
   type DialCause,
   type DialFailure,
   closedAfterTlsText,
   failureOf,
   requestFailure,
-} from '../peer/dial-failure.js'
-import { REMOVED_TEXT } from '../peer/handshake.js'
-import { PEER_LIMITS } from '../peer/limits.js'
-import type { Dialer } from './dialer.js'
-import { speaksEtcd, versionFromHeaders } from './headers.js'
-import { RecordReader } from './records.js'
-import { readText } from './response-text.js'
-import { type StreamKind, parserOf } from './stream-codecs.js'
-import { STREAM_NAMES } from './stream-writer.js'
-import type { UrlPicker } from './url-picker.js'
+} from '../peer/dial-failure.ts'
+import { REMOVED_TEXT } from '../peer/handshake.ts'
+import { PEER_LIMITS } from '../peer/limits.ts'
+import type { Dialer } from './dialer.ts'
+import { speaksEtcd, versionFromHeaders } from './headers.ts'
+import { RecordReader } from './records.ts'
+import { readText } from './response-text.ts'
+import { type StreamKind, parserOf } from './stream-codecs.ts'
+import { STREAM_NAMES } from './stream-writer.ts'
+import type { UrlPicker } from './url-picker.ts'
 
 export interface EtcdStreamOwner {
   readonly id: MemberId

@@ -1,7 +1,7 @@
 import t from 'tap'
-import { until } from '#support/base.js'
-import { matches } from '#support/match.js'
-import { FakeEtcd, startSwitched } from '#support/net/rafthttp.js'
+import { until } from '#support/base.ts'
+import { matches } from '#support/match.ts'
+import { FakeEtcd, startSwitched } from '#support/net/rafthttp.ts'
 
 const IGNORED = 'request sent was ignored by remote peer'
 

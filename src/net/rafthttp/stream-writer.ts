@@ -1,12 +1,12 @@
 // Sends messages on a stream that the other member has opened: the endless response to its request.
 
 import type { ServerResponse } from 'node:http'
-import { type MemberId, RingQueue, hexId, splitBytes } from '../../base/index.js'
-import type { raftpb } from '../../proto/index.js'
-import type { PeerContext } from '../peer/context.js'
-import { messageBytes } from '../peer/frames.js'
-import { PEER_LIMITS } from '../peer/limits.js'
-import { type StreamEncoder, type StreamKind, encoderOf } from './stream-codecs.js'
+import { type MemberId, RingQueue, hexId, splitBytes } from '../../base/index.ts'
+import type { raftpb } from '../../proto/index.ts'
+import type { PeerContext } from '../peer/context.ts'
+import { messageBytes } from '../peer/frames.ts'
+import { PEER_LIMITS } from '../peer/limits.ts'
+import { type StreamEncoder, type StreamKind, encoderOf } from './stream-codecs.ts'
 
 /** Names of the stream kinds in etcd's log lines. */
 export const STREAM_NAMES: Readonly<Record<StreamKind, string>> = {

@@ -2,11 +2,11 @@
 // as a quorate member until its peer port shows otherwise; either program may replace the other under the same id.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import type { MemberId } from '../../base/index.js'
-import type { LinkProbe, LeadershipRank, PeerEndpoint, PeerReceiver, QueryMethod, Service } from '../../env/index.js'
-import type { quoratepeer, raftpb } from '../../proto/index.js'
-import { PeerContext } from '../peer/context.js'
-import { GrpcPeerNetwork } from '../peer/network.js'
+import type { MemberId } from '../../base/index.ts'
+import type { LinkProbe, LeadershipRank, PeerEndpoint, PeerReceiver, QueryMethod, Service } from '../../env/index.ts'
+import type { quoratepeer, raftpb } from '../../proto/index.ts'
+import { PeerContext } from '../peer/context.ts'
+import { GrpcPeerNetwork } from '../peer/network.ts'
 import type {
   LinkReport,
   LinkInspector,
@@ -14,8 +14,8 @@ import type {
   PeerNetworkOptions,
   RaftNetwork,
   TunnelServer,
-} from '../peer/options.js'
-import { EtcdLinks, type LinksOwner } from './links.js'
+} from '../peer/options.ts'
+import { EtcdLinks, type LinksOwner } from './links.ts'
 
 /** Returns links to both quorate and etcd members. */
 export const createPeerNetwork = (options: PeerNetworkOptions): RaftNetwork =>

@@ -1,14 +1,14 @@
 // Streams with an etcd member that stalls, or that a clock of the test ends.
 import { type AddressInfo, type Socket, connect, createServer } from 'node:net'
 import t, { type Test } from 'tap'
-import { until } from '#support/base.js'
-import { HandClock } from '#support/env.js'
-import { memberId } from '../../base/index.js'
-import { raftpb } from '../../proto/index.js'
-import { entries, message, startMember } from '#support/net/peer.js'
-import { FakeEtcd } from '#support/net/rafthttp.js'
-import { SlowLink } from '#support/net/slow-link.js'
-import { createPeerNetwork } from './switch.js'
+import { until } from '#support/base.ts'
+import { HandClock } from '#support/env.ts'
+import { memberId } from '../../base/index.ts'
+import { raftpb } from '../../proto/index.ts'
+import { entries, message, startMember } from '#support/net/peer.ts'
+import { FakeEtcd } from '#support/net/rafthttp.ts'
+import { SlowLink } from '#support/net/slow-link.ts'
+import { createPeerNetwork } from './switch.ts'
 
 const setup = async (t: Test) => {
   const clock = new HandClock({ turns: 'process' })

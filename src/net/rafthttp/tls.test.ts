@@ -2,13 +2,13 @@
 
 import { copyFileSync } from 'node:fs'
 import t, { type Test } from 'tap'
-import { until } from '#support/base.js'
-import type { TestMember } from '#support/net/peer.js'
-import { opensslCiphers } from '../tls/cipher-suites.js'
-import { type PeerDialTls, peerRequestOptions } from '../tls/peer-tls.js'
-import { CertificateLab } from '#support/net/tls/certificates.js'
-import { tlsFiles } from '../tls/tls-files.js'
-import { FakeEtcd, startSwitched } from '#support/net/rafthttp.js'
+import { until } from '#support/base.ts'
+import type { TestMember } from '#support/net/peer.ts'
+import { opensslCiphers } from '../tls/cipher-suites.ts'
+import { type PeerDialTls, peerRequestOptions } from '../tls/peer-tls.ts'
+import { CertificateLab } from '#support/net/tls/certificates.ts'
+import { tlsFiles } from '../tls/tls-files.ts'
+import { FakeEtcd, startSwitched } from '#support/net/rafthttp.ts'
 
 const setup = async (
   t: Test,

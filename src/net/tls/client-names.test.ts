@@ -1,5 +1,5 @@
 import t from 'tap'
-import { type NameLookup, addressRefusal, alternativeNames } from './client-names.js'
+import { type NameLookup, addressRefusal, alternativeNames } from './client-names.ts'
 
 const names = (
   reverse: readonly string[] | Error,

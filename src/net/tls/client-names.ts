@@ -2,9 +2,9 @@
 
 import { reverse } from 'node:dns/promises'
 import type { PeerCertificate } from 'node:tls'
-import { errorCode, errorText, ipBytes, sameIp } from '../../base/index.js'
-import { systemResolver } from '../../host/index.js'
-import { memberAddresses } from '../name-lookup.js'
+import { errorCode, errorText, ipBytes, sameIp } from '../../base/index.ts'
+import { systemResolver } from '../../host/index.ts'
+import { memberAddresses } from '../name-lookup.ts'
 
 export interface NameLookup {
   /**

@@ -4,8 +4,8 @@
 import { type KeyObject, X509Certificate, createHash, randomBytes, sign } from 'node:crypto'
 import type * as Asn1 from 'asn1js'
 import type * as Pki from 'pkijs'
-import { ipBytes } from '../../base/index.js'
-import { Extension, Signature, Usage } from '../../trust/index.js'
+import { ipBytes } from '../../base/index.ts'
+import { Extension, Signature, Usage } from '../../trust/index.ts'
 
 /** The subject, names and permitted uses of a certificate. */
 export interface CertificateProfile {

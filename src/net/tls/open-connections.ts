@@ -11,11 +11,11 @@
 
 import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
-import { type Clock, type Logger, type Steps, type TaskQueue, type Timer, schedulerOf } from '../../env/index.js'
-import { TrustedCas, openCertificateError } from '../../trust/index.js'
-import { remoteAddressText } from '../remote.js'
-import type { RevocationFile } from './revocation-file.js'
-import type { ReloadedFile } from './tls-files.js'
+import { type Clock, type Logger, type Steps, type TaskQueue, type Timer, schedulerOf } from '../../env/index.ts'
+import { TrustedCas, openCertificateError } from '../../trust/index.ts'
+import { remoteAddressText } from '../remote.ts'
+import type { RevocationFile } from './revocation-file.ts'
+import type { ReloadedFile } from './tls-files.ts'
 
 export const CHECK_MS = 1000
 /** Time between asking a connection to leave and closing it. */

@@ -3,11 +3,11 @@
 import type { RequestOptions } from 'node:https'
 import { type Socket, isIP } from 'node:net'
 import type { PeerCertificate, SecureVersion, TLSSocket } from 'node:tls'
-import { type TrustedCas, connectTrusted } from '../../trust/index.js'
-import { OpenConnections, type OpenConnectionsOptions } from './open-connections.js'
-import type { RevocationFile } from './revocation-file.js'
-import type { ReloadedFile, TlsMaterial } from './tls-files.js'
-import { type AllowedNames, CERT_REJECTED_TEXT, restrictsCertNames, hasAllowedName } from './tls-settings.js'
+import { type TrustedCas, connectTrusted } from '../../trust/index.ts'
+import { OpenConnections, type OpenConnectionsOptions } from './open-connections.ts'
+import type { RevocationFile } from './revocation-file.ts'
+import type { ReloadedFile, TlsMaterial } from './tls-files.ts'
+import { type AllowedNames, CERT_REJECTED_TEXT, restrictsCertNames, hasAllowedName } from './tls-settings.ts'
 
 export interface PeerDialTls extends AllowedNames {
   /** Returns the certificate and key to present, for each connection. Undefined presents none. */

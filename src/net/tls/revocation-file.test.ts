@@ -1,13 +1,13 @@
 import { X509Certificate } from 'node:crypto'
 import { rmSync, truncateSync, writeFileSync } from 'node:fs'
 import t from 'tap'
-import { seededRandom, seedsToRun } from '#support/base.js'
-import { whileUnreadable } from '#support/host/unreadable.js'
-import { rejects } from '#support/match.js'
-import { CertificateLab } from '#support/net/tls/certificates.js'
-import { revocationList } from '#support/net/tls/der-writer.js'
-import { MalformedDer, revokedSerialsIn } from '../../trust/index.js'
-import { RevocationFile } from './revocation-file.js'
+import { seededRandom, seedsToRun } from '#support/base.ts'
+import { whileUnreadable } from '#support/host/unreadable.ts'
+import { rejects } from '#support/match.ts'
+import { CertificateLab } from '#support/net/tls/certificates.ts'
+import { revocationList } from '#support/net/tls/der-writer.ts'
+import { MalformedDer, revokedSerialsIn } from '../../trust/index.ts'
+import { RevocationFile } from './revocation-file.ts'
 
 const lab = new CertificateLab()
 t.teardown(() => lab.close())

@@ -1,9 +1,9 @@
 // A certificate revocation list in a file (DER or PEM). It is decoded after each change, spread over several turns.
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { asError, pemFailureHint, readPem } from '../../base/index.js'
-import { FILE_BYTES_MAX, fileStamp, readOperatorFileSync } from '../../files/index.js'
-import { MalformedDer, revokedSerialsIn } from '../../trust/index.js'
+import { asError, pemFailureHint, readPem } from '../../base/index.ts'
+import { FILE_BYTES_MAX, fileStamp, readOperatorFileSync } from '../../files/index.ts'
+import { MalformedDer, revokedSerialsIn } from '../../trust/index.ts'
 
 /** Largest file: about 900,000 entries with 16-byte serial numbers. A larger one counts as unreadable. */
 const BYTES_MAX = 32 * 1024 * 1024

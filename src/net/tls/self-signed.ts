@@ -3,8 +3,8 @@
 import { generateKeyPairSync } from 'node:crypto'
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import type { Clock, Logger } from '../../env/index.js'
-import { type CertificateProfile, issueCertificate } from './issue.js'
+import type { Clock, Logger } from '../../env/index.ts'
+import { type CertificateProfile, issueCertificate } from './issue.ts'
 
 export interface SelfSignedRequest {
   /** Directory with `cert.pem` and `key.pem`; created when it is missing. */

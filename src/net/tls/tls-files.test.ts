@@ -1,13 +1,13 @@
 import { generateKeyPairSync } from 'node:crypto'
 import { renameSync, rmSync, writeFileSync } from 'node:fs'
 import t from 'tap'
-import { throws } from '#support/match.js'
-import { whileUnreadable } from '#support/host/unreadable.js'
-import { errorText } from '../../base/index.js'
-import type { LogFields } from '../../env/index.js'
-import { opensslCiphers, cipherSuitesMatchKey } from './cipher-suites.js'
-import { CertificateLab } from '#support/net/tls/certificates.js'
-import { trustedCas, tlsFiles } from './tls-files.js'
+import { throws } from '#support/match.ts'
+import { whileUnreadable } from '#support/host/unreadable.ts'
+import { errorText } from '../../base/index.ts'
+import type { LogFields } from '../../env/index.ts'
+import { opensslCiphers, cipherSuitesMatchKey } from './cipher-suites.ts'
+import { CertificateLab } from '#support/net/tls/certificates.ts'
+import { trustedCas, tlsFiles } from './tls-files.ts'
 
 t.test("refuses an invalid pair with Go's text", async (t) => {
   const lab = new CertificateLab()

@@ -12,11 +12,11 @@ import {
   encodePem,
   readPem,
   warnOfPem,
-} from '../../base/index.js'
-import { type Logger, silentLogger } from '../../env/index.js'
-import { fileStamp, readOperatorFileSync } from '../../files/index.js'
-import { withGoKeySizes } from '../../trust/index.js'
-import { type TlsError, opensslErrorText } from './handshake-text.js'
+} from '../../base/index.ts'
+import { type Logger, silentLogger } from '../../env/index.ts'
+import { fileStamp, readOperatorFileSync } from '../../files/index.ts'
+import { withGoKeySizes } from '../../trust/index.ts'
+import { type TlsError, opensslErrorText } from './handshake-text.ts'
 
 /** A certificate, or a chain, and its private key, both as PEM. */
 export interface TlsMaterial {

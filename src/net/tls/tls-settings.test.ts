@@ -1,6 +1,6 @@
 import type { PeerCertificate } from 'node:tls'
 import t from 'tap'
-import { hasAllowedName } from './tls-settings.js'
+import { hasAllowedName } from './tls-settings.ts'
 
 t.test('allowed names match the last common name, and alternative names as in Go', async (t) => {
   const subjectaltname = 'DNS:*.a.test, DNS:x*.b.test, IP Address:0:0:0:0:0:0:0:1'

@@ -2,12 +2,12 @@
 
 import type { Socket } from 'node:net'
 import { type PeerCertificate, type SecureVersion, TLSSocket } from 'node:tls'
-import { errorText } from '../../base/index.js'
-import { type TrustedCas, clientCertificateError, matchesHost } from '../../trust/index.js'
-import { type NameLookup, addressRefusal, alternativeNames } from './client-names.js'
-import { remoteAddressText } from '../remote.js'
-import type { RevocationFile } from './revocation-file.js'
-import type { ReloadedFile, TlsMaterial } from './tls-files.js'
+import { errorText } from '../../base/index.ts'
+import { type TrustedCas, clientCertificateError, matchesHost } from '../../trust/index.ts'
+import { type NameLookup, addressRefusal, alternativeNames } from './client-names.ts'
+import { remoteAddressText } from '../remote.ts'
+import type { RevocationFile } from './revocation-file.ts'
+import type { ReloadedFile, TlsMaterial } from './tls-files.ts'
 
 /** If one of the lists is not empty, the certificate of the other side must have one of its names. */
 export interface AllowedNames {

@@ -1,8 +1,8 @@
 // Warns of short RSA keys, which etcd and quorate accept but many other programs refuse.
 
 import type { X509Certificate } from 'node:crypto'
-import type { Logger } from '../../env/index.js'
-import { certificatesIn } from '../../trust/index.js'
+import type { Logger } from '../../env/index.ts'
+import { certificatesIn } from '../../trust/index.ts'
 
 const RSA_BITS_STRONG = 2048
 

@@ -1,11 +1,11 @@
 // Generated from the package etcdserverpb in proto/ by scripts/generate-proto.mjs. Do not edit.
 
-import type { ClusterId, LeaseId, MemberId } from '../../base/index.js'
-import { EMPTY_BYTES, NO_CLUSTER, NO_LEASE, NO_MEMBER } from '../../base/index.js'
-import { DEPTH_MARGIN, DEPTH_MAX, Reader, scratch, type WireCodec, type Writer } from '../wire.js'
-import { addToSet, decodedBytesOf, type ItemTally } from '../request-lists.js'
-import * as authpb from './authpb.js'
-import * as membershippb from './membershippb.js'
+import type { ClusterId, LeaseId, MemberId } from '../../base/index.ts'
+import { EMPTY_BYTES, NO_CLUSTER, NO_LEASE, NO_MEMBER } from '../../base/index.ts'
+import { DEPTH_MARGIN, DEPTH_MAX, Reader, scratch, type WireCodec, type Writer } from '../wire.ts'
+import { addToSet, decodedBytesOf, type ItemTally } from '../request-lists.ts'
+import * as authpb from './authpb.ts'
+import * as membershippb from './membershippb.ts'
 
 export const SortOrder = {
   NONE: 0,

@@ -1,14 +1,14 @@
 // Generated from proto/gateway.yaml and the packages that it names by scripts/generate-proto.mjs. Do not edit.
 
-import { JsonMessage } from '../json/message.js'
-import type { GatewayRoute } from '../json/types.js'
-import { keyValueText } from '../json/key-value-text.js'
-import * as authpb from './authpb.js'
-import * as etcdserverpb from './etcdserverpb.js'
-import * as mvccpb from './mvccpb.js'
-import * as quoratepb from './quoratepb.js'
-import * as v3electionpb from './v3electionpb.js'
-import * as v3lockpb from './v3lockpb.js'
+import { JsonMessage } from '../json/message.ts'
+import type { GatewayRoute } from '../json/types.ts'
+import { keyValueText } from '../json/key-value-text.ts'
+import * as authpb from './authpb.ts'
+import * as etcdserverpb from './etcdserverpb.ts'
+import * as mvccpb from './mvccpb.ts'
+import * as quoratepb from './quoratepb.ts'
+import * as v3electionpb from './v3electionpb.ts'
+import * as v3lockpb from './v3lockpb.ts'
 
 const mvccpbKeyValue: JsonMessage<mvccpb.KeyValue> = new JsonMessage(mvccpb.KeyValue, mvccpb.KeyValueCodec, [
   { name: 'key', protoName: 'key', kind: 'bytes' },

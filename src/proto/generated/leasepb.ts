@@ -1,9 +1,9 @@
 // Generated from the package leasepb in proto/ by scripts/generate-proto.mjs. Do not edit.
 
-import type { LeaseId } from '../../base/index.js'
-import { NO_LEASE } from '../../base/index.js'
-import { DEPTH_MAX, Reader, scratch, type WireCodec, type Writer } from '../wire.js'
-import * as etcdserverpb from './etcdserverpb.js'
+import type { LeaseId } from '../../base/index.ts'
+import { NO_LEASE } from '../../base/index.ts'
+import { DEPTH_MAX, Reader, scratch, type WireCodec, type Writer } from '../wire.ts'
+import * as etcdserverpb from './etcdserverpb.ts'
 
 export class Lease {
   id: LeaseId = NO_LEASE

@@ -1,8 +1,8 @@
 // Generated from the package membershippb in proto/ by scripts/generate-proto.mjs. Do not edit.
 
-import type { MemberId } from '../../base/index.js'
-import { NO_MEMBER } from '../../base/index.js'
-import { DEPTH_MAX, Reader, scratch, type WireCodec, type Writer } from '../wire.js'
+import type { MemberId } from '../../base/index.ts'
+import { NO_MEMBER } from '../../base/index.ts'
+import { DEPTH_MAX, Reader, scratch, type WireCodec, type Writer } from '../wire.ts'
 
 /** Attributes of a member for consensus. */
 export class RaftAttributes {

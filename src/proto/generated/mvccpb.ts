@@ -1,8 +1,8 @@
 // Generated from the package mvccpb in proto/ by scripts/generate-proto.mjs. Do not edit.
 
-import type { LeaseId } from '../../base/index.js'
-import { EMPTY_BYTES, NO_LEASE } from '../../base/index.js'
-import { DEPTH_MAX, Reader, scratch, type WireCodec, type Writer } from '../wire.js'
+import type { LeaseId } from '../../base/index.ts'
+import { EMPTY_BYTES, NO_LEASE } from '../../base/index.ts'
+import { DEPTH_MAX, Reader, scratch, type WireCodec, type Writer } from '../wire.ts'
 
 export const EventType = {
   PUT: 0,

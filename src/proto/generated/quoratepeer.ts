@@ -1,10 +1,10 @@
 // Generated from the package quoratepeer in proto/ by scripts/generate-proto.mjs. Do not edit.
 
-import type { ClusterId, LeaseId, MemberId } from '../../base/index.js'
-import { EMPTY_BYTES, NO_CLUSTER, NO_LEASE, NO_MEMBER } from '../../base/index.js'
-import { DEPTH_MAX, Reader, scratch, type WireCodec, type Writer } from '../wire.js'
-import { addPeerItem } from '../request-lists.js'
-import * as etcdserverpb from './etcdserverpb.js'
+import type { ClusterId, LeaseId, MemberId } from '../../base/index.ts'
+import { EMPTY_BYTES, NO_CLUSTER, NO_LEASE, NO_MEMBER } from '../../base/index.ts'
+import { DEPTH_MAX, Reader, scratch, type WireCodec, type Writer } from '../wire.ts'
+import { addPeerItem } from '../request-lists.ts'
+import * as etcdserverpb from './etcdserverpb.ts'
 
 /** Outcome of a query. Text never decides. */
 export const QueryCode = {

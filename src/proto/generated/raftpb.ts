@@ -1,8 +1,8 @@
 // Generated from the package raftpb in proto/ by scripts/generate-proto.mjs. Do not edit.
 
-import type { Index, MemberId, Term } from '../../base/index.js'
-import { EMPTY_BYTES, NO_INDEX, NO_MEMBER, NO_TERM } from '../../base/index.js'
-import { DEPTH_MARGIN, DEPTH_MAX, Reader, scratch, type WireCodec, type Writer } from '../wire.js'
+import type { Index, MemberId, Term } from '../../base/index.ts'
+import { EMPTY_BYTES, NO_INDEX, NO_MEMBER, NO_TERM } from '../../base/index.ts'
+import { DEPTH_MARGIN, DEPTH_MAX, Reader, scratch, type WireCodec, type Writer } from '../wire.ts'
 
 export const EntryType = {
   EntryNormal: 0,

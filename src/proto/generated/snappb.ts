@@ -1,7 +1,7 @@
 // Generated from the package snappb in proto/ by scripts/generate-proto.mjs. Do not edit.
 
-import { EMPTY_BYTES } from '../../base/index.js'
-import { DEPTH_MAX, Reader, scratch, type WireCodec, type Writer } from '../wire.js'
+import { EMPTY_BYTES } from '../../base/index.ts'
+import { DEPTH_MAX, Reader, scratch, type WireCodec, type Writer } from '../wire.ts'
 
 export class Snapshot {
   /** CRC-32C of `data`; 0 means that the file is broken. */

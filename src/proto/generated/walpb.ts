@@ -1,9 +1,9 @@
 // Generated from the package walpb in proto/ by scripts/generate-proto.mjs. Do not edit.
 
-import type { Index, Term } from '../../base/index.js'
-import { EMPTY_BYTES, NO_INDEX, NO_TERM } from '../../base/index.js'
-import { DEPTH_MAX, Reader, scratch, type WireCodec, type Writer } from '../wire.js'
-import * as raftpb from './raftpb.js'
+import type { Index, Term } from '../../base/index.ts'
+import { EMPTY_BYTES, NO_INDEX, NO_TERM } from '../../base/index.ts'
+import { DEPTH_MAX, Reader, scratch, type WireCodec, type Writer } from '../wire.ts'
+import * as raftpb from './raftpb.ts'
 
 export class Record {
   /** 1 metadata, 2 entry, 3 state, 4 crc, 5 snapshot. */

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { decodeBase64 } from './base64.js'
+import { decodeBase64 } from './base64.ts'
 
 const BYTES = Buffer.from('fbefffd7d7d7fbefffd7', 'hex')
 

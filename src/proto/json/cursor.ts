@@ -2,8 +2,8 @@
 // have the texts of Go's protojson, with line and column.
 
 import { isUtf8 } from 'node:buffer'
-import { quotedCharacter } from '../../base/index.js'
-import { JsonRefused } from './types.js'
+import { quotedCharacter } from '../../base/index.ts'
+import { JsonRefused } from './types.ts'
 
 /** Tokens by their first byte; every other byte begins a number. */
 export const Token = {

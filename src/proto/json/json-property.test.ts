@@ -1,9 +1,9 @@
 // Converts random messages to JSON and back, and parses JSON with random errors.
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { RandomMessages, hex, plain } from '#support/proto.js'
-import { JsonReader, JsonRefused, type JsonValue } from './index.js'
-import { loadJsonSuite, mutateJson, parseJson } from '#support/proto/json.js'
+import { seededRandom } from '#support/base.ts'
+import { RandomMessages, hex, plain } from '#support/proto.ts'
+import { JsonReader, JsonRefused, type JsonValue } from './index.ts'
+import { loadJsonSuite, mutateJson, parseJson } from '#support/proto/json.ts'
 
 const MESSAGES_PER_TYPE = 15
 const INPUTS_PER_TYPE = 50

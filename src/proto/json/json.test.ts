@@ -2,12 +2,12 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { matches, throws } from '#support/match.js'
-import { etcdserverpb } from '../index.js'
-import { DEPTH_MAX } from '../reader.js'
-import { fromHex, hex, repositoryRoot } from '#support/proto.js'
-import { EMPTY_OBJECT, type JsonCodec, JsonReader, JsonRefused, escapeHtml, gatewayRoutes } from './index.js'
-import { loadJsonSuite, parseJson } from '#support/proto/json.js'
+import { matches, throws } from '#support/match.ts'
+import { etcdserverpb } from '../index.ts'
+import { DEPTH_MAX } from '../reader.ts'
+import { fromHex, hex, repositoryRoot } from '#support/proto.ts'
+import { EMPTY_OBJECT, type JsonCodec, JsonReader, JsonRefused, escapeHtml, gatewayRoutes } from './index.ts'
+import { loadJsonSuite, parseJson } from '#support/proto/json.ts'
 
 /** Created with Go's protojson, grpc-gateway 2.29 and the message types of etcd 3.7.1. */
 interface Vector {

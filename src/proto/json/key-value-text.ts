@@ -1,7 +1,7 @@
 // Converts encoded KeyValues straight to JSON, without decoding each into an object: a response may hold thousands.
 
-import { EMPTY_BYTES, NO_LEASE, bufferOf } from '../../base/index.js'
-import { KeyValueView } from '../key-value.js'
+import { EMPTY_BYTES, NO_LEASE, bufferOf } from '../../base/index.ts'
+import { KeyValueView } from '../key-value.ts'
 
 /** Reused by all calls, and emptied after each, so that it keeps no response in memory. */
 const pair = new KeyValueView()

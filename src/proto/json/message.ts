@@ -1,15 +1,15 @@
 // JSON codec of one message type, driven by the generated table of its fields. It behaves like Go's protojson with
 // etcd's options: names as in the .proto files, defaults left out, unknown fields ignored.
 
-import { invariant } from '../../base/index.js'
-import type { WireCodec } from '../wire.js'
-import { JsonCursor } from './cursor.js'
-import { type AnyRecord, type FieldSpec, JsonField, type JsonMessageType } from './field.js'
-import { JsonPartWriter } from './part-writer.js'
-import { readMessage } from './read-message.js'
-import type { JsonCodec, JsonValue } from './types.js'
-import { WireBuffer } from './wire-buffer.js'
-import { writeMessage } from './write-message.js'
+import { invariant } from '../../base/index.ts'
+import type { WireCodec } from '../wire.ts'
+import { JsonCursor } from './cursor.ts'
+import { type AnyRecord, type FieldSpec, JsonField, type JsonMessageType } from './field.ts'
+import { JsonPartWriter } from './part-writer.ts'
+import { readMessage } from './read-message.ts'
+import type { JsonCodec, JsonValue } from './types.ts'
+import { WireBuffer } from './wire-buffer.ts'
+import { writeMessage } from './write-message.ts'
 
 const FIELDS_MAX = 31
 

@@ -1,8 +1,8 @@
 // Converts a message that is decoded in parts to JSON text: the same text as for the whole message.
 
-import { invariant } from '../../base/index.js'
-import type { AnyRecord, JsonField, JsonMessageType } from './field.js'
-import { shouldWriteField, fieldValueJson } from './write-message.js'
+import { invariant } from '../../base/index.ts'
+import type { AnyRecord, JsonField, JsonMessageType } from './field.ts'
+import { shouldWriteField, fieldValueJson } from './write-message.ts'
 
 /** An object whose closing brace is not written yet. */
 interface OpenObject {

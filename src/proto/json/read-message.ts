@@ -1,13 +1,13 @@
 // Converts JSON to protobuf's encoding. It builds no whole message: 4 MB of JSON can hold a million items, and the
 // bounds on lists (request-lists.ts) apply only when the encoding is decoded.
 
-import { DEPTH_MAX } from '../reader.js'
-import { decodeBase64 } from './base64.js'
-import { type JsonCursor, Token } from './cursor.js'
-import type { JsonField, JsonMessageType } from './field.js'
-import { INT32, INT64, type IntegerRange, UINT32, UINT64, integerOf, numberInString } from './integer.js'
-import { JsonRefused } from './types.js'
-import type { WireBuffer } from './wire-buffer.js'
+import { DEPTH_MAX } from '../reader.ts'
+import { decodeBase64 } from './base64.ts'
+import { type JsonCursor, Token } from './cursor.ts'
+import type { JsonField, JsonMessageType } from './field.ts'
+import { INT32, INT64, type IntegerRange, UINT32, UINT64, integerOf, numberInString } from './integer.ts'
+import { JsonRefused } from './types.ts'
+import type { WireBuffer } from './wire-buffer.ts'
 
 /** Items of a list of numbers or strings that are encoded together. */
 const BATCH_ITEMS = 1024

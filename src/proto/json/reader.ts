@@ -1,8 +1,8 @@
 // Extracts consecutive JSON values from a body while it arrives.
 
-import { poison } from '../../base/index.js'
-import { JsonScanner } from './scanner.js'
-import { JsonRefused, JsonValue } from './types.js'
+import { poison } from '../../base/index.ts'
+import { JsonScanner } from './scanner.ts'
+import { JsonRefused, JsonValue } from './types.ts'
 
 export interface JsonLimits {
   /** Maximum size of one value, as sent. */

@@ -1,8 +1,8 @@
 // Finds the end of a JSON value byte by byte, wherever the chunks are cut. Errors have the texts of Go's encoding/json,
 // which reads the bodies in etcd's gateway.
 
-import { quotedCharacter } from '../../base/index.js'
-import { JsonRefused } from './types.js'
+import { quotedCharacter } from '../../base/index.ts'
+import { JsonRefused } from './types.ts'
 
 const State = {
   value: 0,

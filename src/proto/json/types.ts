@@ -1,6 +1,6 @@
 // Types that callers of the JSON codecs need.
 
-import type { JsonPartWriter } from './part-writer.js'
+import type { JsonPartWriter } from './part-writer.ts'
 
 /** Thrown for refused JSON; `message` is the text for the client. */
 export class JsonRefused extends Error {

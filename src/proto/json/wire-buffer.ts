@@ -1,6 +1,6 @@
 // Collects a protobuf encoding from front to back, in the order of the JSON text. `Writer` cannot: it runs backwards.
 
-import { EMPTY_BYTES } from '../../base/index.js'
+import { EMPTY_BYTES } from '../../base/index.ts'
 
 /** Room for what follows a large value, so that a few more bytes do not double the buffer. */
 const SPARE_BYTES = 128

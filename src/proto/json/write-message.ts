@@ -1,6 +1,6 @@
 // Converts messages to JSON text, appending piece by piece without a tree in between.
 
-import type { AnyRecord, JsonField, JsonMessageType } from './field.js'
+import type { AnyRecord, JsonField, JsonMessageType } from './field.ts'
 
 export function writeMessage(type: JsonMessageType, message: AnyRecord): string {
   let out = ''

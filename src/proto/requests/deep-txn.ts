@@ -5,9 +5,9 @@
 // nested ones, are evaluated against the state before the transaction, and they are encoded before their branches. So
 // the branches can be chosen in one pass over the bytes.
 
-import { MalformedMessage } from '../malformed.js'
-import * as etcdserverpb from '../generated/etcdserverpb.js'
-import { DEPTH_MAX, Reader } from '../reader.js'
+import { MalformedMessage } from '../malformed.ts'
+import * as etcdserverpb from '../generated/etcdserverpb.ts'
+import { DEPTH_MAX, Reader } from '../reader.ts'
 
 const { CompareCodec, InternalRaftRequestCodec, RequestOp, RequestOpCodec, TxnRequest } = etcdserverpb
 

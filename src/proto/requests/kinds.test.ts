@@ -1,6 +1,6 @@
 import t from 'tap'
-import { etcdserverpb } from '../index.js'
-import { requestKindOf } from './kinds.js'
+import { etcdserverpb } from '../index.ts'
+import { requestKindOf } from './kinds.ts'
 
 const { AlarmRequest, Compare, CompactionRequest, DeleteRangeRequest, LeaseGrantRequest, LeaseRevokeRequest } =
   etcdserverpb

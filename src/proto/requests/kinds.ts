@@ -4,12 +4,12 @@
 //
 // A request that is not in the table needs root, so a new kind of request is restricted by default.
 
-import { EMPTY_BYTES, type LeaseId, NO_LEASE } from '../../base/index.js'
-import * as etcdserverpb from '../generated/etcdserverpb.js'
-import * as quoratepb from '../generated/quoratepb.js'
-import type * as v3electionpb from '../generated/v3electionpb.js'
-import type * as v3lockpb from '../generated/v3lockpb.js'
-import type { WireCodec } from '../wire.js'
+import { EMPTY_BYTES, type LeaseId, NO_LEASE } from '../../base/index.ts'
+import * as etcdserverpb from '../generated/etcdserverpb.ts'
+import * as quoratepb from '../generated/quoratepb.ts'
+import type * as v3electionpb from '../generated/v3electionpb.ts'
+import type * as v3lockpb from '../generated/v3lockpb.ts'
+import type { WireCodec } from '../wire.ts'
 import {
   type SpanAttribute,
   compactionText,
@@ -23,7 +23,7 @@ import {
   decodeUtf8Text,
   txnAttributes,
   txnText,
-} from './text.js'
+} from './text.ts'
 
 /** The identity that a request requires. Permissions for its keys are checked separately. */
 export type AuthRequirement =

@@ -2,9 +2,9 @@
 // limits, learners, the redirection of clients, the proxy and the Node.js client all read it. kinds.ts has the
 // properties of the requests themselves, such as their keys and permissions.
 
-import * as pb from '../generated/etcdserverpb.js'
-import type { ClientMethod } from './kinds.js'
-import { isReadOnly, isSerializable } from './text.js'
+import * as pb from '../generated/etcdserverpb.ts'
+import type { ClientMethod } from './kinds.ts'
+import { isReadOnly, isSerializable } from './text.ts'
 
 export type AuditKind = 'write' | 'read' | 'lease' | 'auth' | 'admin' | 'status'
 

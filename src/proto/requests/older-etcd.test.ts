@@ -1,6 +1,6 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { releaseWithTxnChecks } from './older-etcd.js'
+import { seededRandom } from '#support/base.ts'
+import { releaseWithTxnChecks } from './older-etcd.ts'
 
 t.test('names the first release of the same minor version that checks all permissions of a transaction', async (t) => {
   for (const [version, release] of [

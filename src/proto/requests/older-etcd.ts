@@ -3,7 +3,7 @@
 // authentication the members of a mixed cluster can diverge. We cannot follow them: patch releases share one cluster
 // version, and our own releases must replay a log alike.
 
-import { parseVersion } from '../../base/index.js'
+import { parseVersion } from '../../base/index.ts'
 
 /** For each minor version of etcd 3, the first patch release with all checks. 3.7.0 has them. */
 const FIRST_STRICT_PATCH: Readonly<Record<number, number>> = { 4: 44, 5: 30, 6: 11 }

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { etcdserverpb } from '../index.js'
-import { proposalText, requestText } from './kinds.js'
+import { etcdserverpb } from '../index.ts'
+import { proposalText, requestText } from './kinds.ts'
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1')
 const make = <T extends object>(Record: new () => T, fields: Partial<T> = {}): T => Object.assign(new Record(), fields)

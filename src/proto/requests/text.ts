@@ -1,7 +1,7 @@
 // Requests as log lines and spans show them: keys and options, never values.
 
-import type { LeaseId } from '../../base/index.js'
-import * as etcdserverpb from '../generated/etcdserverpb.js'
+import type { LeaseId } from '../../base/index.ts'
+import * as etcdserverpb from '../generated/etcdserverpb.ts'
 
 /** Length at which texts are cut, since transactions may hold megabytes of keys. */
 const TEXT_MAX = 4096

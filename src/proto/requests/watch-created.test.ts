@@ -1,5 +1,5 @@
 import t from 'tap'
-import { createdRevision } from './watch-created.js'
+import { createdRevision } from './watch-created.ts'
 
 const NODE = 'grpc-node-js/1.14.7'
 const JAVA = 'grpc-java-netty/1.70.0'

@@ -1,10 +1,10 @@
 import * as bcrypt from '@node-rs/bcrypt'
 import t from 'tap'
-import { until } from '#support/base.js'
-import { HandClock } from '#support/env.js'
-import { silentLogger } from '../../env/index.js'
-import { MemoryBudget } from '../memory/memory-budget.js'
-import { HashThreads } from './hash-threads.js'
+import { until } from '#support/base.ts'
+import { HandClock } from '#support/env.ts'
+import { silentLogger } from '../../env/index.ts'
+import { MemoryBudget } from '../memory/memory-budget.ts'
+import { HashThreads } from './hash-threads.ts'
 
 const MIB = 2 ** 20
 

@@ -6,8 +6,8 @@
 
 import { createRequire } from 'node:module'
 import type { Worker } from 'node:worker_threads'
-import type { Bcrypt } from '../../core/auth/index.js'
-import type { Clock, Logger, Timer } from '../../env/index.js'
+import type { Bcrypt } from '../../core/auth/index.ts'
+import type { Clock, Logger, Timer } from '../../env/index.ts'
 
 /** Maximum of concurrent hashes in the four-thread pool of Node.js. While workers run, the pool takes only one. */
 const POOL_HASHES = 2

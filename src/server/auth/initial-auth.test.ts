@@ -1,8 +1,8 @@
 import t from 'tap'
-import { openInitialAuth } from './initial-auth.js'
-import { CallFailed } from '../../api/invoker/index.js'
-import { HandClock } from '#support/env.js'
-import { errors } from '../../proto/index.js'
+import { openInitialAuth } from './initial-auth.ts'
+import { CallFailed } from '../../api/invoker/index.ts'
+import { HandClock } from '#support/env.ts'
+import { errors } from '../../proto/index.ts'
 
 interface Known {
   enabled: boolean

@@ -1,13 +1,13 @@
 // Initial authentication of a new cluster (`--quorate-root-password-file`): creates the user root and enables
 // authentication before clients are served.
 
-import { equalBytes, errorText } from '../../base/index.js'
-import { type AuthStore, FIRST_AUTH_REVISION, ROOT } from '../../core/auth/index.js'
-import { CallFailed, type LocalChannel, type MethodDescriptor } from '../../api/invoker/index.js'
-import { type ServerCall, type Clock, type EventHistory, MEMBER, type Status, sleep } from '../../env/index.js'
-import type { Member } from '../../member/index.js'
-import { errors, etcdserverpb } from '../../proto/index.js'
-import type { PasswordFile } from './password-file.js'
+import { equalBytes, errorText } from '../../base/index.ts'
+import { type AuthStore, FIRST_AUTH_REVISION, ROOT } from '../../core/auth/index.ts'
+import { CallFailed, type LocalChannel, type MethodDescriptor } from '../../api/invoker/index.ts'
+import { type ServerCall, type Clock, type EventHistory, MEMBER, type Status, sleep } from '../../env/index.ts'
+import type { Member } from '../../member/index.ts'
+import { errors, etcdserverpb } from '../../proto/index.ts'
+import type { PasswordFile } from './password-file.ts'
 
 const { AuthService } = etcdserverpb
 const ORIGIN: ServerCall = { metadata: { get: () => undefined }, peer: 'member', deadlineMs: undefined }

@@ -1,6 +1,6 @@
 // Sets up authentication from the flags: the kind of tokens and the hashing of passwords.
 
-import type { ServerEnvironment } from '../environment.js'
+import type { ServerEnvironment } from '../environment.ts'
 import {
   type Bcrypt,
   BcryptHasher,
@@ -8,14 +8,14 @@ import {
   type AuthTokenProvider,
   noTokens,
   openJwtTokens,
-} from '../../core/auth/index.js'
-import type { ServerConfig } from '../config/index.js'
-import type { LoginParts } from '../../member/index.js'
-import type { WaitingCallMemory } from '../../env/index.js'
-import { cpuLimit } from '../../host/index.js'
-import { hashNow } from '../bootstrap/hash-now.js'
-import { waitingRoomFor } from '../client-room.js'
-import { HashThreads } from './hash-threads.js'
+} from '../../core/auth/index.ts'
+import type { ServerConfig } from '../config/index.ts'
+import type { LoginParts } from '../../member/index.ts'
+import type { WaitingCallMemory } from '../../env/index.ts'
+import { cpuLimit } from '../../host/index.ts'
+import { hashNow } from '../bootstrap/hash-now.ts'
+import { waitingRoomFor } from '../client-room.ts'
+import { HashThreads } from './hash-threads.ts'
 
 type LoginConfig = Pick<ServerConfig, 'authToken' | 'flags' | 'bcryptCost' | 'tls'>
 type LoginEnvironment = Pick<

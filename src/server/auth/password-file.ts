@@ -1,10 +1,10 @@
 // Reads the password of root, from --quorate-root-password-file or from ETCD_ROOT_PASSWORD.
 
-import { decodeStrictly, linesOf } from '../../base/index.js'
-import { PASSWORD_BYTES_MAX } from '../../core/auth/index.js'
-import type { FileSystem } from '../../env/index.js'
-import type { ServerConfig } from '../config/index.js'
-import { StartFailed } from '../start-failed.js'
+import { decodeStrictly, linesOf } from '../../base/index.ts'
+import { PASSWORD_BYTES_MAX } from '../../core/auth/index.ts'
+import type { FileSystem } from '../../env/index.ts'
+import type { ServerConfig } from '../config/index.ts'
+import { StartFailed } from '../start-failed.ts'
 
 const FILE_BYTES_MAX = 64 * 1024
 

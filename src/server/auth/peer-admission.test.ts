@@ -1,13 +1,13 @@
 import { hashSync, verify } from '@node-rs/bcrypt'
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import type { ClusterId, MemberId } from '../../base/index.js'
-import { toEtcdBcryptHash } from '../../core/auth/index.js'
-import { queryStatus } from '../../member/index.js'
-import { messageOf, quoratepeer } from '../../proto/index.js'
-import type { AskPeer } from '../bootstrap/replace/replace.js'
-import { PeerAdmission, type PeerAdmissionParts } from './peer-admission.js'
-import { type AdmissionRequest, withRootProof } from './root-proof.js'
+import { seededRandom } from '#support/base.ts'
+import type { ClusterId, MemberId } from '../../base/index.ts'
+import { toEtcdBcryptHash } from '../../core/auth/index.ts'
+import { queryStatus } from '../../member/index.ts'
+import { messageOf, quoratepeer } from '../../proto/index.ts'
+import type { AskPeer } from '../bootstrap/replace/replace.ts'
+import { PeerAdmission, type PeerAdmissionParts } from './peer-admission.ts'
+import { type AdmissionRequest, withRootProof } from './root-proof.ts'
 
 const { JoinMemberRequest, JoinMemberRequestCodec, ReplaceMemberRequest, RootProof, QueryService } = quoratepeer
 const CLUSTER = 9n as ClusterId

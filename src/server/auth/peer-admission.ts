@@ -2,12 +2,12 @@
 // (docs/internals/membership.md#admission). etcd has none of these requests, so they must not open what it keeps closed.
 
 import { timingSafeEqual } from 'node:crypto'
-import { type ClusterId, type MemberId, TokenBucket } from '../../base/index.js'
-import { type PasswordHasher, PasswordRefused, ROOT } from '../../core/auth/index.js'
-import { type Clock, Code, type Logger, type ServerCall, type Status } from '../../env/index.js'
-import type { Member, PeerCredentials } from '../../member/index.js'
-import { errors, quoratepeer } from '../../proto/index.js'
-import { type AdmissionRequest, isAdmissionRequest, rootProof } from './root-proof.js'
+import { type ClusterId, type MemberId, TokenBucket } from '../../base/index.ts'
+import { type PasswordHasher, PasswordRefused, ROOT } from '../../core/auth/index.ts'
+import { type Clock, Code, type Logger, type ServerCall, type Status } from '../../env/index.ts'
+import type { Member, PeerCredentials } from '../../member/index.ts'
+import { errors, quoratepeer } from '../../proto/index.ts'
+import { type AdmissionRequest, isAdmissionRequest, rootProof } from './root-proof.ts'
 
 /** Rate of wrong proofs, from all callers together. Beyond it no proof is checked, so guessing is slower than by logins. */
 const GUESSES_PER_SECOND = 5

@@ -1,9 +1,9 @@
 import t from 'tap'
-import { CHECK_EVERY_MS, watchRootPassword } from './root-password.js'
-import { HandClock } from '#support/env.js'
-import { matches } from '#support/match.js'
-import { authpb } from '../../proto/index.js'
-import { StartFailed } from '../start-failed.js'
+import { CHECK_EVERY_MS, watchRootPassword } from './root-password.ts'
+import { HandClock } from '#support/env.ts'
+import { matches } from '#support/match.ts'
+import { authpb } from '../../proto/index.ts'
+import { StartFailed } from '../start-failed.ts'
 
 const rootWith = (password: string): authpb.User =>
   Object.assign(new authpb.User(), { password: Buffer.from(password) })

@@ -3,10 +3,10 @@
 //
 // The exception is a root with an empty password. Nobody could log in to change that, so it gets the file's.
 
-import { errorText } from '../../base/index.js'
-import { type AuthStore, type PasswordHasher, ROOT, isEmptyHash } from '../../core/auth/index.js'
-import type { Clock, EventHistory, Logger, Metrics } from '../../env/index.js'
-import type { PasswordFile } from './password-file.js'
+import { errorText } from '../../base/index.ts'
+import { type AuthStore, type PasswordHasher, ROOT, isEmptyHash } from '../../core/auth/index.ts'
+import type { Clock, EventHistory, Logger, Metrics } from '../../env/index.ts'
+import type { PasswordFile } from './password-file.ts'
 
 export const CHECK_EVERY_MS = 5_000
 const TASK = 'match the password of root'

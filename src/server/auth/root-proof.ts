@@ -8,13 +8,13 @@
 // no nonce: an ID is added only once.
 
 import { createHmac } from 'node:crypto'
-import { type ClusterId, errorText, hexId } from '../../base/index.js'
-import { messageOf, quoratepeer } from '../../proto/index.js'
-import type { AskPeer } from '../bootstrap/replace/replace.js'
-import type { ServerConfig } from '../config/index.js'
-import type { ServerEnvironment } from '../environment.js'
-import { StartFailed } from '../start-failed.js'
-import { rootPasswordReader } from './password-file.js'
+import { type ClusterId, errorText, hexId } from '../../base/index.ts'
+import { messageOf, quoratepeer } from '../../proto/index.ts'
+import type { AskPeer } from '../bootstrap/replace/replace.ts'
+import type { ServerConfig } from '../config/index.ts'
+import type { ServerEnvironment } from '../environment.ts'
+import { StartFailed } from '../start-failed.ts'
+import { rootPasswordReader } from './password-file.ts'
 
 export type AdmissionRequest = quoratepeer.JoinMemberRequest | quoratepeer.ReplaceMemberRequest
 

@@ -1,10 +1,10 @@
 import t from 'tap'
-import { recordOf } from '#support/server/bootstrap.js'
-import { EMPTY_BYTES, memberId } from '../../base/index.js'
-import { computeMemberId } from '../../proto/index.js'
-import { loadConfig } from '../config/index.js'
-import { copiedDiskError, configuredCluster } from './copied-disk.js'
-import type { ReplacementRecord } from './replacement-record.js'
+import { recordOf } from '#support/server/bootstrap.ts'
+import { EMPTY_BYTES, memberId } from '../../base/index.ts'
+import { computeMemberId } from '../../proto/index.ts'
+import { loadConfig } from '../config/index.ts'
+import { copiedDiskError, configuredCluster } from './copied-disk.ts'
+import type { ReplacementRecord } from './replacement-record.ts'
 
 /** As releases before 0.9.0 wrote it. */
 const NAMELESS = {

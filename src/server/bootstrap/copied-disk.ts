@@ -2,10 +2,10 @@
 // run on a copy: it would remove the original member from its cluster. The data is the same in both cases, so only the
 // flags can tell them apart. In doubt, the member counts as moved.
 
-import { hexId } from '../../base/index.js'
-import { computeMemberId } from '../../proto/index.js'
-import { type ServerConfig, urlTexts } from '../config/index.js'
-import type { ReplacementRecord } from './replacement-record.js'
+import { hexId } from '../../base/index.ts'
+import { computeMemberId } from '../../proto/index.ts'
+import { type ServerConfig, urlTexts } from '../config/index.ts'
+import type { ReplacementRecord } from './replacement-record.ts'
 
 /** The member and its cluster, as the flags describe them. */
 export interface ConfiguredCluster {

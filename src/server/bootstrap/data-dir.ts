@@ -1,14 +1,14 @@
 // Storage of a member's state: a directory on a disk (disk-data-dir.ts), or memory.
 
-import { type HistoryClaim, type Index, type Origin, invariant } from '../../base/index.js'
-import type { BackendDirectories, FileSystem, LogProvider } from '../../env/index.js'
-import type { IncomingDatabaseFile, HeldVersionStorage, HistoryStorage } from '../../member/index.js'
-import type { DiskSpace } from '../disk/disk-space.js'
-import type { StateStorage } from '../environment.js'
-import type { Resources } from '../resources.js'
-import type { StepSpaceEstimate } from './disk-steps.js'
-import type { DiskStep, StartStep } from './plan.js'
-import { EMPTY_DIRECTORY, type DirectorySurvey } from './survey.js'
+import { type HistoryClaim, type Index, type Origin, invariant } from '../../base/index.ts'
+import type { BackendDirectories, FileSystem, LogProvider } from '../../env/index.ts'
+import type { IncomingDatabaseFile, HeldVersionStorage, HistoryStorage } from '../../member/index.ts'
+import type { DiskSpace } from '../disk/disk-space.ts'
+import type { StateStorage } from '../environment.ts'
+import type { Resources } from '../resources.ts'
+import type { StepSpaceEstimate } from './disk-steps.ts'
+import type { DiskStep, StartStep } from './plan.ts'
+import { EMPTY_DIRECTORY, type DirectorySurvey } from './survey.ts'
 
 export interface DataDir {
   /** False if the data is only in memory, where no other program can read it, and no later process finds it. */

@@ -1,13 +1,13 @@
 import { chmodSync, mkdirSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t from 'tap'
-import { type ServerConfig, loadConfig } from '../config/index.js'
-import { nodeFileSystem, nodeDirectories } from '../../host/index.js'
-import { temporaryDirectory } from '#support/host.js'
-import { identifyDataDir, prepareDataDir } from './directory-checks.js'
-import { recordingLogger } from '#support/server.js'
-import { lacks } from '#support/host/platform.js'
-import { matches, rejects } from '#support/match.js'
+import { type ServerConfig, loadConfig } from '../config/index.ts'
+import { nodeFileSystem, nodeDirectories } from '../../host/index.ts'
+import { temporaryDirectory } from '#support/host.ts'
+import { identifyDataDir, prepareDataDir } from './directory-checks.ts'
+import { recordingLogger } from '#support/server.ts'
+import { lacks } from '#support/host/platform.ts'
+import { matches, rejects } from '#support/match.ts'
 
 const configOf = (dataDir: string, ...flags: string[]): ServerConfig => {
   const outcome = loadConfig(['--data-dir', dataDir, ...flags], {}, () => new Uint8Array())

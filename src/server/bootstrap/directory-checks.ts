@@ -1,10 +1,10 @@
 // Identifies the data directory and checks that it is writable, before anything in it is opened.
 
-import { errorText } from '../../base/index.js'
-import type { ServerConfig } from '../config/index.js'
-import type { ServerEnvironment } from '../environment.js'
-import { UNFINISHED_RESTORE, damagedDataDirs, hasWal, isEncrypted } from '../../storage/index.js'
-import { StartFailed } from '../start-failed.js'
+import { errorText } from '../../base/index.ts'
+import type { ServerConfig } from '../config/index.ts'
+import type { ServerEnvironment } from '../environment.ts'
+import { UNFINISHED_RESTORE, damagedDataDirs, hasWal, isEncrypted } from '../../storage/index.ts'
+import { StartFailed } from '../start-failed.ts'
 
 type DataDirParts = Pick<ServerEnvironment, 'directories' | 'fs' | 'logger'>
 

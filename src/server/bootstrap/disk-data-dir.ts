@@ -8,10 +8,10 @@ import {
   type Origin,
   SerialQueue,
   formatMs,
-} from '../../base/index.js'
-import { readAppliedPoint } from '../../core/apply/index.js'
-import type { ServerConfig } from '../config/index.js'
-import type { MemberEncryption } from '../../storage/encryption/index.js'
+} from '../../base/index.ts'
+import { readAppliedPoint } from '../../core/apply/index.ts'
+import type { ServerConfig } from '../config/index.ts'
+import type { MemberEncryption } from '../../storage/encryption/index.ts'
 import {
   type Backend,
   type BackendDirectories,
@@ -22,15 +22,15 @@ import {
   StoreFileCorrupt,
   exponentialBuckets,
   sleep,
-} from '../../env/index.js'
+} from '../../env/index.ts'
 import {
   type IncomingDatabaseFile,
   type IndexBuilder,
   type HeldVersionStorage,
   receivedPointOf,
-} from '../../member/index.js'
-import { ReceivedDatabase, openVersionMark } from '../import/index.js'
-import { hintOf } from '../../core/mvcc/index.js'
+} from '../../member/index.ts'
+import { ReceivedDatabase, openVersionMark } from '../import/index.ts'
+import { hintOf } from '../../core/mvcc/index.ts'
 import {
   BackendLocked,
   type DiskStoreOptions,
@@ -52,15 +52,15 @@ import {
   readWal,
   surveyStore,
   writeMark,
-} from '../../storage/index.js'
-import { DiskSpace } from '../disk/disk-space.js'
-import type { ServerEnvironment } from '../environment.js'
-import type { Resources } from '../resources.js'
-import type { DataDir } from './data-dir.js'
-import { isSnapOnOtherDisk, linksToLiveDirectories, prepareDataDir } from './directory-checks.js'
-import { type DiskParts, estimateStepSpace, runDiskStep } from './disk-steps.js'
-import type { DiskStep, StartStep } from './plan.js'
-import { type DirectorySurvey, surveyDirectory } from './survey.js'
+} from '../../storage/index.ts'
+import { DiskSpace } from '../disk/disk-space.ts'
+import type { ServerEnvironment } from '../environment.ts'
+import type { Resources } from '../resources.ts'
+import type { DataDir } from './data-dir.ts'
+import { isSnapOnOtherDisk, linksToLiveDirectories, prepareDataDir } from './directory-checks.ts'
+import { type DiskParts, estimateStepSpace, runDiskStep } from './disk-steps.ts'
+import type { DiskStep, StartStep } from './plan.ts'
+import { type DirectorySurvey, surveyDirectory } from './survey.ts'
 
 const LOCK_RETRY_MS = 100
 const LOCK_REPORT_MS = 10_000
@@ -144,7 +144,7 @@ export class DiskDataDir implements DataDir {
   static async open(config: ServerConfig, env: DiskEnvironment, options: DiskOptions): Promise<DiskDataDir> {
     const space = new DiskSpace(config, env)
     if (config.encryptionKeys === '') return new DiskDataDir(config, env, options, space, undefined)
-    const { MemberEncryption } = await import('../../storage/encryption/index.js')
+    const { MemberEncryption } = await import('../../storage/encryption/index.ts')
     const { clock, logger, metrics } = env
     const parts = { clock, fs: space.fs, logger, metrics, onProgress: options.onProgress }
     const directories = { ...config, aliases: await linksToLiveDirectories(config, env) }

@@ -1,10 +1,10 @@
 // Runs the start-up steps that need only the data directory, and estimates their disk space. Each step is durable when
 // it resolves. After a crash at any of its writes, plan.ts can tell from the directory how to continue.
 
-import { SERVER_VERSION } from '../config/index.js'
-import type { MemberEncryption } from '../../storage/encryption/index.js'
-import { type FileSystem, STORE_DIRECTORIES, moveFile } from '../../env/index.js'
-import { type LogHasEntriesAfter, appliedIndexOf, openNewestStore } from '../../member/index.js'
+import { SERVER_VERSION } from '../config/index.ts'
+import type { MemberEncryption } from '../../storage/encryption/index.ts'
+import { type FileSystem, STORE_DIRECTORIES, moveFile } from '../../env/index.ts'
+import { type LogHasEntriesAfter, appliedIndexOf, openNewestStore } from '../../member/index.ts'
 import {
   type EtcdDirectory,
   type ImportParts,
@@ -13,7 +13,7 @@ import {
   measureDatabase,
   importSourcePath,
   moveLog,
-} from '../import/index.js'
+} from '../import/index.ts'
 import {
   BboltCorrupt,
   FIRST_STATE_FILE,
@@ -29,10 +29,10 @@ import {
   walDirIn,
   withSource,
   writeTextAtomically,
-} from '../../storage/index.js'
-import { type DiskStep, FLAG_ORDER, FORCE_AGAIN, type StartStep } from './plan.js'
-import { removeReplacementRecord } from './replacement-record.js'
-import type { DirectorySurvey } from './survey.js'
+} from '../../storage/index.ts'
+import { type DiskStep, FLAG_ORDER, FORCE_AGAIN, type StartStep } from './plan.ts'
+import { removeReplacementRecord } from './replacement-record.ts'
+import type { DirectorySurvey } from './survey.ts'
 
 export interface DiskParts extends Omit<ImportParts, 'serverVersion'> {
   /** Set if encryption at rest is on. `fs` is then the encrypting file system. */

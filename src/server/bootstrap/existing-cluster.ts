@@ -10,11 +10,11 @@ import {
   originsDiffer,
   parseHistoryName,
   parseOrigin,
-} from '../../base/index.js'
-import type { Logger } from '../../env/index.js'
-import { type MemberRecord, decodeMemberListJson } from '../../proto/index.js'
-import type { FirstStart } from '../../member/index.js'
-import type { PeerOrigin } from '../../net/index.js'
+} from '../../base/index.ts'
+import type { Logger } from '../../env/index.ts'
+import { type MemberRecord, decodeMemberListJson } from '../../proto/index.ts'
+import type { FirstStart } from '../../member/index.ts'
+import type { PeerOrigin } from '../../net/index.ts'
 
 /** Requests an HTTP endpoint of a peer port. Rejects if the member does not respond in time. */
 export type PeerHttpGet = (

@@ -1,14 +1,14 @@
 // Finds the members of a new cluster by SRV records or a discovery service if the flags do not list them. The
 // implementation is loaded only when it is needed.
 
-import { type MemberId, errorText } from '../../base/index.js'
-import { type ServerConfig, clusterText, duplicateUrl, parseCluster, quote, urlTexts } from '../config/index.js'
-import type { DiscoveryAccess, DiscoveryView } from '../discovery/index.js'
-import type { Logger } from '../../env/index.js'
-import { initialMembers } from '../../member/index.js'
-import { type PeerDialTls, opensslCiphers, startPeerTls, trustedCas, tlsFiles } from '../../net/index.js'
-import type { ServerEnvironment } from '../environment.js'
-import { DiscoveryFailed } from '../start-failed.js'
+import { type MemberId, errorText } from '../../base/index.ts'
+import { type ServerConfig, clusterText, duplicateUrl, parseCluster, quote, urlTexts } from '../config/index.ts'
+import type { DiscoveryAccess, DiscoveryView } from '../discovery/index.ts'
+import type { Logger } from '../../env/index.ts'
+import { initialMembers } from '../../member/index.ts'
+import { type PeerDialTls, opensslCiphers, startPeerTls, trustedCas, tlsFiles } from '../../net/index.ts'
+import type { ServerEnvironment } from '../environment.ts'
+import { DiscoveryFailed } from '../start-failed.ts'
 
 export interface MembersFromDns {
   /** Configuration with the found members as `--initial-cluster`. */
@@ -33,7 +33,7 @@ export async function membersFromDns(
   const certified = domain === '' || tls.peer.trustedCaFile !== '' ? undefined : domain
   // Differs: etcd forgets the domain after the first start, and the members can no longer connect to each other.
   if (hasLog || domain === '') return { config, peerNames: { serverName: undefined, otherName: certified } }
-  const { clusterFromSrv } = await import('../discovery/index.js')
+  const { clusterFromSrv } = await import('../discovery/index.ts')
   const query = { domain, serviceName, ownName: name, advertised: advertisePeerUrls }
   try {
     const text = await clusterFromSrv(query, resolver, logger)
@@ -68,7 +68,7 @@ export async function registeredMembers(
   const { name, advertisePeerUrls, discovery, initialCluster } = config
   const { token, endpoints } = discovery
   parts.logger.info('Bootstrapping cluster using v3 discovery.')
-  const { joinThroughService } = await import('../discovery/index.js')
+  const { joinThroughService } = await import('../discovery/index.ts')
   const request = { token, memberId, record: clusterText(initialCluster) }
   const text = await joinThroughService(request, accessTo(discovery, parts.logger), parts).catch((cause: unknown) => {
     throw new DiscoveryFailed(cause, { 'discovery-token': token, 'discovery-endpoints': endpoints })
@@ -96,7 +96,7 @@ export async function openDiscovery(
     [...initialCluster].map(([name, urls]) => ({ name, peerUrls: urlTexts(urls) })),
     initialClusterToken,
   )
-  const { openDiscoveryView } = await import('../discovery/index.js')
+  const { openDiscoveryView } = await import('../discovery/index.ts')
   const request = { token: discovery.token, memberId: own!.id, record: clusterText(initialCluster) }
   return openDiscoveryView(request, accessTo(discovery, logger), clock)
 }

@@ -32,11 +32,11 @@ import {
   originsDiffer,
   parseHistoryName,
   parseUnnamedIndex,
-} from '../../base/index.js'
-import type { Logger, PeerReceiver } from '../../env/index.js'
-import type { Member } from '../../member/index.js'
-import type { HistoryJudge, HistoryVerdict, PeerOrigin } from '../../net/index.js'
-import type { MemberRecord, raftpb } from '../../proto/index.js'
+} from '../../base/index.ts'
+import type { Logger, PeerReceiver } from '../../env/index.ts'
+import type { Member } from '../../member/index.ts'
+import type { HistoryJudge, HistoryVerdict, PeerOrigin } from '../../net/index.ts'
+import type { MemberRecord, raftpb } from '../../proto/index.ts'
 
 /** Number of remembered senders beyond which those outside the member list are forgotten. */
 const SENDERS_MAX = 256

@@ -1,9 +1,9 @@
 // Reads a WAL and summarises it for survey.ts, which inspects the data directory at start-up. Changes nothing.
 
-import { type ClusterId, type HistoryName, type Index, type MemberId, NO_INDEX, type Origin } from '../../base/index.js'
-import { type FileSystem, type RecoveredLog, silentLogger } from '../../env/index.js'
-import { type LogEnd, historyOfLog, logEndOf } from '../../member/index.js'
-import { type TornTail, WalCorrupt, hasWal, inspectWal } from '../../storage/index.js'
+import { type ClusterId, type HistoryName, type Index, type MemberId, NO_INDEX, type Origin } from '../../base/index.ts'
+import { type FileSystem, type RecoveredLog, silentLogger } from '../../env/index.ts'
+import { type LogEnd, historyOfLog, logEndOf } from '../../member/index.ts'
+import { type TornTail, WalCorrupt, hasWal, inspectWal } from '../../storage/index.ts'
 
 /** Result of inspecting a WAL. A bad record that later writes follow is not a torn write, so it counts as `corrupt`. */
 export type WalInspection = WalSummary | { readonly kind: 'corrupt'; readonly error: WalCorrupt }

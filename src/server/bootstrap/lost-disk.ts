@@ -9,10 +9,10 @@
 //
 // Rejected: an empty member waits for all others. A majority could then no longer bootstrap a cluster.
 
-import { type MemberId, hexId } from '../../base/index.js'
-import type { Logger, PeerReceiver } from '../../env/index.js'
-import { isPublishedVoter } from '../../member/index.js'
-import type { MemberRecord, raftpb } from '../../proto/index.js'
+import { type MemberId, hexId } from '../../base/index.ts'
+import type { Logger, PeerReceiver } from '../../env/index.ts'
+import { isPublishedVoter } from '../../member/index.ts'
+import type { MemberRecord, raftpb } from '../../proto/index.ts'
 
 /**
  * After this many failed requests for a peer's member list, its messages are delivered without the check. That peer may

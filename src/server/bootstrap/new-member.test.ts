@@ -1,13 +1,13 @@
 import t from 'tap'
-import { hexId } from '../../base/index.js'
-import { type ServerConfig, loadConfig } from '../config/index.js'
-import { initialMembers } from '../../member/index.js'
-import { computeClusterId } from '../../proto/index.js'
-import type { PeerHttpGet } from './existing-cluster.js'
-import { retryingLookup, planJoin, planNewCluster, planRestart } from './new-member.js'
-import { recordingLogger } from '#support/server.js'
-import { HandClock } from '#support/env.js'
-import { matches, rejects } from '#support/match.js'
+import { hexId } from '../../base/index.ts'
+import { type ServerConfig, loadConfig } from '../config/index.ts'
+import { initialMembers } from '../../member/index.ts'
+import { computeClusterId } from '../../proto/index.ts'
+import type { PeerHttpGet } from './existing-cluster.ts'
+import { retryingLookup, planJoin, planNewCluster, planRestart } from './new-member.ts'
+import { recordingLogger } from '#support/server.ts'
+import { HandClock } from '#support/env.ts'
+import { matches, rejects } from '#support/match.ts'
 
 const configOf = (...flags: string[]): ServerConfig => {
   const outcome = loadConfig(flags, {}, () => new Uint8Array())

@@ -1,6 +1,6 @@
 // Checks the flags of a member that starts with --initial-cluster-state=new or existing, as etcd does.
 
-import { type ClusterId, type MemberId, errorText, hexId, parseVersion } from '../../base/index.js'
+import { type ClusterId, type MemberId, errorText, hexId, parseVersion } from '../../base/index.ts'
 import {
   type LookupHost,
   SERVER_VERSION,
@@ -10,21 +10,21 @@ import {
   parseListenUrl,
   urlInequality,
   urlTexts,
-} from '../config/index.js'
-import { type Logger, pause, retry } from '../../env/index.js'
-import { type FirstStart, type InitialMember, initialMembers, isPublishedVoter } from '../../member/index.js'
-import { type MemberRecord, computeClusterId } from '../../proto/index.js'
+} from '../config/index.ts'
+import { type Logger, pause, retry } from '../../env/index.ts'
+import { type FirstStart, type InitialMember, initialMembers, isPublishedVoter } from '../../member/index.ts'
+import { type MemberRecord, computeClusterId } from '../../proto/index.ts'
 import {
   type ExistingCluster,
   type PeerHttpGet,
   fetchCluster,
   fetchClusterVersion,
   fetchDowngradeEnabled,
-} from './existing-cluster.js'
-import type { ServerEnvironment } from '../environment.js'
-import { AlreadyBootstrapped } from '../start-failed.js'
-import type { KnownCluster } from './formation/known-cluster.js'
-import { registeredMembers } from './found-members.js'
+} from './existing-cluster.ts'
+import type { ServerEnvironment } from '../environment.ts'
+import { AlreadyBootstrapped } from '../start-failed.ts'
+import type { KnownCluster } from './formation/known-cluster.ts'
+import { registeredMembers } from './found-members.ts'
 
 export interface StartCheckParts extends Pick<ServerEnvironment, 'clock' | 'logger' | 'lookup' | 'signal'> {
   readonly httpGet: PeerHttpGet

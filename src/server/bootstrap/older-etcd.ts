@@ -6,15 +6,15 @@
 //   - A member of this cluster answers, and runs such a release. So a cluster that is stopped can be migrated whole.
 //   - No member that answers runs quorate. A cluster that is already mixed is safest when its migration is finished.
 
-import { type ClusterId, hexId } from '../../base/index.js'
-import type { FileSystem } from '../../env/index.js'
-import type { FirstStart } from '../../member/index.js'
-import { releaseWithTxnChecks } from '../../proto/index.js'
-import { EtcdDatabase, withSource } from '../../storage/index.js'
-import { type ServerConfig, urlTexts } from '../config/index.js'
-import { ImportRefused, importSourcePath } from '../import/index.js'
-import { type PeerHttpGet, ORIGIN_HEADER } from './existing-cluster.js'
-import type { DirectorySurvey } from './survey.js'
+import { type ClusterId, hexId } from '../../base/index.ts'
+import type { FileSystem } from '../../env/index.ts'
+import type { FirstStart } from '../../member/index.ts'
+import { releaseWithTxnChecks } from '../../proto/index.ts'
+import { EtcdDatabase, withSource } from '../../storage/index.ts'
+import { type ServerConfig, urlTexts } from '../config/index.ts'
+import { ImportRefused, importSourcePath } from '../import/index.ts'
+import { type PeerHttpGet, ORIGIN_HEADER } from './existing-cluster.ts'
+import type { DirectorySurvey } from './survey.ts'
 
 const ANSWER_LIMIT_MS = 3_000
 

@@ -1,14 +1,14 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { index } from '../../base/index.js'
-import { StoreFileCorrupt } from '../../env/index.js'
-import { nodeFileSystem } from '../../host/index.js'
-import { temporaryDirectory } from '#support/host.js'
-import { SnapshotLost } from '../../member/index.js'
-import { withRemedies } from './open-data.js'
-import { slashed } from '#support/host/platform.js'
-import { matches } from '#support/match.js'
+import { index } from '../../base/index.ts'
+import { StoreFileCorrupt } from '../../env/index.ts'
+import { nodeFileSystem } from '../../host/index.ts'
+import { temporaryDirectory } from '#support/host.ts'
+import { SnapshotLost } from '../../member/index.ts'
+import { withRemedies } from './open-data.ts'
+import { slashed } from '#support/host/platform.ts'
+import { matches } from '#support/match.ts'
 
 t.test('reports a lost state with the data that was kept and the remedies', async (t) => {
   const memberDir = slashed(temporaryDirectory(t))

@@ -1,7 +1,7 @@
 // The last step of a start: opens the store and the log, and loads the member's state from them.
 
 import { dirname } from 'node:path'
-import { type ServerConfig, isGateOn } from '../config/index.js'
+import { type ServerConfig, isGateOn } from '../config/index.ts'
 import {
   type Backend,
   type LabelledMetrics,
@@ -10,7 +10,7 @@ import {
   type WitnessStore,
   exponentialBuckets,
   noMetrics,
-} from '../../env/index.js'
+} from '../../env/index.ts'
 import {
   type FirstStart,
   type LoadOptions,
@@ -27,21 +27,21 @@ import {
   receivedPointOf,
   startLog,
   withoutInterruptedForce,
-} from '../../member/index.js'
-import type { CompactionObserver, IndexRebuilder } from '../../core/mvcc/index.js'
-import type { MemberRecord } from '../../proto/index.js'
-import { databaseIn } from '../../storage/index.js'
-import { hashNow } from './hash-now.js'
-import type { ServerEnvironment } from '../environment.js'
-import type { Resources } from '../resources.js'
-import type { StartReport } from '../start-report.js'
-import type { BudgetedIndexBuilder } from '../memory/budgeted-index-builder.js'
-import type { DataDir } from './data-dir.js'
-import type { KnownCluster } from './formation/known-cluster.js'
-import { REPLACE_BY_HAND } from './plan.js'
-import { finishJump, jumpOrder, pendingJump } from './revision-jump.js'
-import { eraseTicket, takeWitnessFromPartner } from './witness.js'
-import { type Origin, invariant } from '../../base/index.js'
+} from '../../member/index.ts'
+import type { CompactionObserver, IndexRebuilder } from '../../core/mvcc/index.ts'
+import type { MemberRecord } from '../../proto/index.ts'
+import { databaseIn } from '../../storage/index.ts'
+import { hashNow } from './hash-now.ts'
+import type { ServerEnvironment } from '../environment.ts'
+import type { Resources } from '../resources.ts'
+import type { StartReport } from '../start-report.ts'
+import type { BudgetedIndexBuilder } from '../memory/budgeted-index-builder.ts'
+import type { DataDir } from './data-dir.ts'
+import type { KnownCluster } from './formation/known-cluster.ts'
+import { REPLACE_BY_HAND } from './plan.ts'
+import { finishJump, jumpOrder, pendingJump } from './revision-jump.ts'
+import { eraseTicket, takeWitnessFromPartner } from './witness.ts'
+import { type Origin, invariant } from '../../base/index.ts'
 
 export interface OpenData {
   readonly store: OpenStore

@@ -6,8 +6,8 @@
 // no entries of a leader yet. etcd's tools record no origin, so the first start computes it from the database, and only
 // the mark stores it.
 
-import { type HistoryName, type MemberId, NO_INDEX, type Origin, namesDiffer, originsDiffer } from '../../base/index.js'
-import { type FileSystem, STORE_DIRECTORIES, type StoreDirectory } from '../../env/index.js'
+import { type HistoryName, type MemberId, NO_INDEX, type Origin, namesDiffer, originsDiffer } from '../../base/index.ts'
+import { type FileSystem, STORE_DIRECTORIES, type StoreDirectory } from '../../env/index.ts'
 import {
   BboltCorrupt,
   EtcdDatabase,
@@ -21,9 +21,9 @@ import {
   readMarks,
   storeMismatch,
   withSource,
-} from '../../storage/index.js'
-import type { EtcdDirectory } from '../import/index.js'
-import type { WalInspection, WalSummary } from './log-survey.js'
+} from '../../storage/index.ts'
+import type { EtcdDirectory } from '../import/index.ts'
+import type { WalInspection, WalSummary } from './log-survey.ts'
 
 /** Computes the origin of an etcd database, like `originOf`. It may return a cached result. */
 export type DatabaseOriginReader = (database: EtcdDatabase) => Promise<Origin>

@@ -1,15 +1,15 @@
 import t from 'tap'
-import { UNKNOWN_PLATFORM, loadConfig } from '../config/index.js'
-import { Code, type Status, noEventHistory } from '../../env/index.js'
-import { HandClock } from '#support/env.js'
-import type { LinkReport, PeerUrlOccupant } from '../../net/index.js'
+import { UNKNOWN_PLATFORM, loadConfig } from '../config/index.ts'
+import { Code, type Status, noEventHistory } from '../../env/index.ts'
+import { HandClock } from '#support/env.ts'
+import type { LinkReport, PeerUrlOccupant } from '../../net/index.ts'
 import {
   type PeerUrlObservations,
   PeerUrlUpdater,
   URL_UPDATE_DELAY_MS,
   decidePeerUrlUpdate,
   startPeerUrlUpdater,
-} from './peer-url-updater.js'
+} from './peer-url-updater.ts'
 
 const [OLD, NEW, ASIDE] = ['http://old:2380', 'http://new:2380', 'http://new:02380']
 const LOCAL = 'https://127.0.0.1:2380'

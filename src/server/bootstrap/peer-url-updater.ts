@@ -5,11 +5,11 @@
 // reached at the advertised ones. It does so at most once in a process, and never after somebody else has changed its
 // URLs: an operator who announces a move with `etcdctl member update` is not overruled.
 
-import { type ServerConfig, urlTexts } from '../config/index.js'
-import type { Clock, EventHistory, Status, Timer } from '../../env/index.js'
-import type { Member } from '../../member/index.js'
-import type { LinkReport, LinkInspector, PeerUrlOccupant, RaftNetwork } from '../../net/index.js'
-import { findsClusterAutomatically } from './plan.js'
+import { type ServerConfig, urlTexts } from '../config/index.ts'
+import type { Clock, EventHistory, Status, Timer } from '../../env/index.ts'
+import type { Member } from '../../member/index.ts'
+import type { LinkReport, LinkInspector, PeerUrlOccupant, RaftNetwork } from '../../net/index.ts'
+import { findsClusterAutomatically } from './plan.ts'
 
 const TASK = 'update its peer URLs'
 const ROUND_MS = 1000

@@ -1,11 +1,11 @@
 // Pairs of features that meet in a start. test/sim/start-plan.test.ts checks the rules that hold for all of them.
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { FileLocked } from '../../env/index.js'
-import { simulateStartSteps } from '../forecast.js'
-import { FLAG_ORDER, type StartSettings, type StepResults } from './plan.js'
-import { EMPTY_DIRECTORY, type DirectorySurvey } from './survey.js'
-import { DATABASES, LOGS, PLAIN_FLAGS, STORES, recordOf } from '#support/server/bootstrap.js'
+import { matches } from '#support/match.ts'
+import { FileLocked } from '../../env/index.ts'
+import { simulateStartSteps } from '../forecast.ts'
+import { FLAG_ORDER, type StartSettings, type StepResults } from './plan.ts'
+import { EMPTY_DIRECTORY, type DirectorySurvey } from './survey.ts'
+import { DATABASES, LOGS, PLAIN_FLAGS, STORES, recordOf } from '#support/server/bootstrap.ts'
 
 const MEMBER: Partial<DirectorySurvey> = { log: 'present', wal: LOGS.whole, store: STORES.plain }
 const ETCD: Partial<DirectorySurvey> = { log: 'present', wal: LOGS.whole, database: DATABASES.newer }

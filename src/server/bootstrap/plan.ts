@@ -3,17 +3,17 @@
 // `RULES`, and the first that returns a step wins.
 
 import { createHash } from 'node:crypto'
-import { type ServerConfig, urlTexts } from '../config/index.js'
-import { KeyRefused, StoreFileCorrupt } from '../../env/index.js'
-import { NO_INDEX, hexId } from '../../base/index.js'
-import { type FirstStart, SnapshotLost } from '../../member/index.js'
-import { WalCorrupt, walDirIn } from '../../storage/index.js'
-import { ImportRefused } from '../import/index.js'
-import { type ConfiguredCluster, copiedDiskError, configuredCluster } from './copied-disk.js'
-import type { WalInspection } from './log-survey.js'
-import { otherOriginRefusal } from './stay-down.js'
-import type { ReplacementRecord } from './replacement-record.js'
-import type { DirectorySurvey } from './survey.js'
+import { type ServerConfig, urlTexts } from '../config/index.ts'
+import { KeyRefused, StoreFileCorrupt } from '../../env/index.ts'
+import { NO_INDEX, hexId } from '../../base/index.ts'
+import { type FirstStart, SnapshotLost } from '../../member/index.ts'
+import { WalCorrupt, walDirIn } from '../../storage/index.ts'
+import { ImportRefused } from '../import/index.ts'
+import { type ConfiguredCluster, copiedDiskError, configuredCluster } from './copied-disk.ts'
+import type { WalInspection } from './log-survey.ts'
+import { otherOriginRefusal } from './stay-down.ts'
+import type { ReplacementRecord } from './replacement-record.ts'
+import type { DirectorySurvey } from './survey.ts'
 
 /** File which records that --force-new-cluster has been used. No ID of --quorate-force-once gives this name. */
 export const FLAG_ORDER = 'order.force.flag'

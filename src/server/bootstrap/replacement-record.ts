@@ -17,9 +17,9 @@ import {
   isObject,
   memberId,
   parseFields,
-} from '../../base/index.js'
-import type { FileSystem, PeerEndpoint } from '../../env/index.js'
-import { REPLACEMENT_FILE, writeTextAtomically } from '../../storage/index.js'
+} from '../../base/index.ts'
+import type { FileSystem, PeerEndpoint } from '../../env/index.ts'
+import { REPLACEMENT_FILE, writeTextAtomically } from '../../storage/index.ts'
 
 type RebuildStage = 'replacing' | 'replaced' | 'joining' | 'done'
 const STAGES: readonly string[] = ['replacing', 'replaced', 'joining', 'done'] satisfies RebuildStage[]

@@ -14,7 +14,7 @@
 // A crash before `install` has ended leaves the order at the log's end, and the store's applied index tells whether it
 // was raised. Rejected: building a second store, which needs time and disk space in proportion to the data.
 
-import { EMPTY_BYTES, hexId, term } from '../../base/index.js'
+import { EMPTY_BYTES, hexId, term } from '../../base/index.ts'
 import {
   NO_TOKENS,
   StateMachine,
@@ -22,14 +22,14 @@ import {
   collectBatch,
   confStateJson,
   confStateOf,
-} from '../../core/apply/index.js'
-import type { HashPasswordSync } from '../../core/auth/index.js'
-import { RevisionRowPacker } from '../../core/mvcc/index.js'
-import type { Backend, LogEntry, Logger } from '../../env/index.js'
-import { type LoadedState, type OpenedMemberLog, parseRemovalCause } from '../../member/index.js'
-import { type MemberRecord, encodeMemberJson, messageOf, raftpb } from '../../proto/index.js'
-import { encodeMetaRows, encodeRevisionKey, encodeV2Store } from '../../storage/index.js'
-import type { KnownCluster } from './formation/known-cluster.js'
+} from '../../core/apply/index.ts'
+import type { HashPasswordSync } from '../../core/auth/index.ts'
+import { RevisionRowPacker } from '../../core/mvcc/index.ts'
+import type { Backend, LogEntry, Logger } from '../../env/index.ts'
+import { type LoadedState, type OpenedMemberLog, parseRemovalCause } from '../../member/index.ts'
+import { type MemberRecord, encodeMemberJson, messageOf, raftpb } from '../../proto/index.ts'
+import { encodeMetaRows, encodeRevisionKey, encodeV2Store } from '../../storage/index.ts'
+import type { KnownCluster } from './formation/known-cluster.ts'
 
 /** Bytes of changes after which they are written to the store. */
 const BATCH_BYTES = 4 * 1024 * 1024

@@ -4,23 +4,23 @@
 // A failed step frees the disk space that it took. A stop signal ends waits at once, and long steps when they next
 // yield.
 
-import { untilAborted } from '../../base/index.js'
-import { type ServerConfig, humanBytes } from '../config/index.js'
-import { StoreFileCorrupt, isDiskFull } from '../../env/index.js'
-import { SnapshotLost } from '../../member/index.js'
-import { CorruptStore } from '../../core/mvcc/index.js'
-import { WalCorrupt } from '../../storage/index.js'
-import type { ServerEnvironment } from '../environment.js'
-import type { Resources } from '../resources.js'
-import { AlreadyBootstrapped, NEEDS_DATA_DIR, StartFailed } from '../start-failed.js'
-import type { DataDir } from './data-dir.js'
-import { type PeerHttpGet, originToJoin } from './existing-cluster.js'
-import { ARCHIVE_UNREAD } from './formation/decide.js'
-import type { InitialRestore } from './formation/initial-restore.js'
-import { BootstrapLost, type ClusterFormation } from './formation/formation.js'
-import { planJoin, planNewCluster, planRestart } from './new-member.js'
-import { checkPeersOfImport, checkPeersOfJoin } from './older-etcd.js'
-import { type OpenData, type OpenParts, openData, withRemedies } from './open-data.js'
+import { untilAborted } from '../../base/index.ts'
+import { type ServerConfig, humanBytes } from '../config/index.ts'
+import { StoreFileCorrupt, isDiskFull } from '../../env/index.ts'
+import { SnapshotLost } from '../../member/index.ts'
+import { CorruptStore } from '../../core/mvcc/index.ts'
+import { WalCorrupt } from '../../storage/index.ts'
+import type { ServerEnvironment } from '../environment.ts'
+import type { Resources } from '../resources.ts'
+import { AlreadyBootstrapped, NEEDS_DATA_DIR, StartFailed } from '../start-failed.ts'
+import type { DataDir } from './data-dir.ts'
+import { type PeerHttpGet, originToJoin } from './existing-cluster.ts'
+import { ARCHIVE_UNREAD } from './formation/decide.ts'
+import type { InitialRestore } from './formation/initial-restore.ts'
+import { BootstrapLost, type ClusterFormation } from './formation/formation.ts'
+import { planJoin, planNewCluster, planRestart } from './new-member.ts'
+import { checkPeersOfImport, checkPeersOfJoin } from './older-etcd.ts'
+import { type OpenData, type OpenParts, openData, withRemedies } from './open-data.ts'
 import {
   FORCE_AGAIN,
   type StepResults,
@@ -29,13 +29,13 @@ import {
   resultsAfterStep,
   nextStep,
   writesEncryptedData,
-} from './plan.js'
-import { setOldDataAside } from './replace/old-data.js'
-import type { SelfReplacement } from './replace/self-replacement.js'
-import { runningQuorum } from './running-quorum.js'
-import type { DirectorySurvey } from './survey.js'
-import { eraseTicket } from './witness.js'
-import { MEMBER_LIST_TIMEOUT_MS } from './replace/replace.js'
+} from './plan.ts'
+import { setOldDataAside } from './replace/old-data.ts'
+import type { SelfReplacement } from './replace/self-replacement.ts'
+import { runningQuorum } from './running-quorum.ts'
+import type { DirectorySurvey } from './survey.ts'
+import { eraseTicket } from './witness.ts'
+import { MEMBER_LIST_TIMEOUT_MS } from './replace/replace.ts'
 
 export interface BootstrapParts extends OpenParts {
   readonly httpGet: PeerHttpGet

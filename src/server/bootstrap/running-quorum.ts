@@ -1,13 +1,13 @@
 // Asks the other members whether the cluster still has a quorum, before a new one is forced. A flag that was left in a
 // member's settings, or a disk that was reverted to before its use, would otherwise split a healthy cluster.
 
-import { type MemberId, hexId } from '../../base/index.js'
-import type { FileSystem } from '../../env/index.js'
-import { type MemberRecord, computeMemberId } from '../../proto/index.js'
-import { type ServerConfig, urlTexts } from '../config/index.js'
-import { configuredCluster, copiedDiskError } from './copied-disk.js'
-import { type PeerHttpGet, fetchClusterWithId } from './existing-cluster.js'
-import { MEMBER_LIST_TIMEOUT_MS, newReplacementRecord, otherPeerUrls, ownMembership } from './replace/replace.js'
+import { type MemberId, hexId } from '../../base/index.ts'
+import type { FileSystem } from '../../env/index.ts'
+import { type MemberRecord, computeMemberId } from '../../proto/index.ts'
+import { type ServerConfig, urlTexts } from '../config/index.ts'
+import { configuredCluster, copiedDiskError } from './copied-disk.ts'
+import { type PeerHttpGet, fetchClusterWithId } from './existing-cluster.ts'
+import { MEMBER_LIST_TIMEOUT_MS, newReplacementRecord, otherPeerUrls, ownMembership } from './replace/replace.ts'
 
 /**
  * Returns the running voters that are a quorum, with this member or without it; none if there is no such quorum. It

@@ -2,9 +2,9 @@
 // (history-check.ts). Such a cluster has a quorum, so after each restart it would accept writes until the old members
 // reach it.
 
-import { ORIGIN_RUNBOOK } from '../../base/index.js'
-import type { FileSystem } from '../../env/index.js'
-import { OTHER_ORIGIN_FILE } from '../../storage/index.js'
+import { ORIGIN_RUNBOOK } from '../../base/index.ts'
+import type { FileSystem } from '../../env/index.ts'
+import { OTHER_ORIGIN_FILE } from '../../storage/index.ts'
 
 /** Durably creates the marker file that blocks later starts. It is empty, so this works on a full disk too. */
 export async function recordOtherOrigin(fs: FileSystem, memberDir: string): Promise<void> {

@@ -4,8 +4,8 @@
 // It changes no data, except that LevelDB recovers its files when it is opened. `verify --plan` must change
 // nothing, so it opens a temporary copy of LevelDB's files.
 
-import { type AppliedPoint, readAppliedPoint } from '../../core/apply/index.js'
-import { type HistoryName, type Index, NO_INDEX, type Origin } from '../../base/index.js'
+import { type AppliedPoint, readAppliedPoint } from '../../core/apply/index.ts'
+import { type HistoryName, type Index, NO_INDEX, type Origin } from '../../base/index.ts'
 import {
   FileLocked,
   type FileSystem,
@@ -13,16 +13,16 @@ import {
   STORE_DIRECTORIES,
   StoreFileCorrupt,
   type StoreDirectory,
-} from '../../env/index.js'
-import { receivedPointOf } from '../../member/index.js'
+} from '../../env/index.ts'
+import { receivedPointOf } from '../../member/index.ts'
 import {
   type DatabaseSurvey,
   type EtcdDirectory,
   OriginalEtcdFiles,
   findDatabase,
   surveyDatabase,
-} from '../import/index.js'
-import { CorruptStore } from '../../core/mvcc/index.js'
+} from '../import/index.ts'
+import { CorruptStore } from '../../core/mvcc/index.ts'
 import {
   OTHER_ORIGIN_FILE,
   type OriginMismatch,
@@ -42,10 +42,10 @@ import {
   etcdOriginalsDirName,
   salvageLogIdentity,
   walDirIn,
-} from '../../storage/index.js'
-import { type WalInspection, findLog } from './log-survey.js'
-import { type ReplacementRecord, readReplacementRecord } from './replacement-record.js'
-import { type DatabaseOriginReader, surveyHistory, surveyOrigin } from './origin-survey.js'
+} from '../../storage/index.ts'
+import { type WalInspection, findLog } from './log-survey.ts'
+import { type ReplacementRecord, readReplacementRecord } from './replacement-record.ts'
+import { type DatabaseOriginReader, surveyHistory, surveyOrigin } from './origin-survey.ts'
 
 export interface DirectorySurvey {
   /** The error from trying to lock the log, if another process holds that lock. */

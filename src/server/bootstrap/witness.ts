@@ -1,11 +1,11 @@
 // The witness at a member's start: the file of its ticket, and the record of a cluster that is forced apart.
 
-import { errorText } from '../../base/index.js'
-import type { WitnessRecord } from '../../core/raft/index.js'
-import { type FileSystem, type WitnessStore, replaceFile, retry } from '../../env/index.js'
-import { type TicketStorage, voidRecord } from '../../member/index.js'
-import { TICKET_FILE, TICKET_TEMPORARY } from '../../storage/index.js'
-import type { ServerEnvironment } from '../environment.js'
+import { errorText } from '../../base/index.ts'
+import type { WitnessRecord } from '../../core/raft/index.ts'
+import { type FileSystem, type WitnessStore, replaceFile, retry } from '../../env/index.ts'
+import { type TicketStorage, voidRecord } from '../../member/index.ts'
+import { TICKET_FILE, TICKET_TEMPORARY } from '../../storage/index.ts'
+import type { ServerEnvironment } from '../environment.ts'
 
 const VOID_MS = 10_000
 const VOID_PAUSE_MS = 500

@@ -1,7 +1,7 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { containing, matches } from '#support/match.js'
-import { errorOf, load, mustRun } from '#support/server/config.js'
+import { seededRandom } from '#support/base.ts'
+import { containing, matches } from '#support/match.ts'
+import { errorOf, load, mustRun } from '#support/server/config.ts'
 
 const given = (...flags: string[]) => ({ argv: flags.map((flag) => `--quorate-audit-${flag}`) })
 

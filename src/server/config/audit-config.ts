@@ -1,11 +1,11 @@
 // Checks the flags `--quorate-audit-*` and returns the settings of the audit log.
 
-import { type Key, unescapeKey } from '../../base/index.js'
-import { type ParseResult, parseFailure, parseSuccess } from './go-number.js'
-import { quote } from './go-text.js'
-import { isRotationField, parseRotation } from './logging-config.js'
-import type { AuditConfig } from './server-config.js'
-import type { Settings } from './settings.js'
+import { type Key, unescapeKey } from '../../base/index.ts'
+import { type ParseResult, parseFailure, parseSuccess } from './go-number.ts'
+import { quote } from './go-text.ts'
+import { isRotationField, parseRotation } from './logging-config.ts'
+import type { AuditConfig } from './server-config.ts'
+import type { Settings } from './settings.ts'
 
 const KINDS = ['write', 'read', 'lease', 'auth', 'admin', 'status', 'denied']
 const OPTIONS = ['kinds', 'prefixes', 'read-percent', 'rotation', 'buffer-bytes'] as const

@@ -1,9 +1,9 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { parseAuthToken } from './auth-token.js'
-import type { DeferredLogLine } from './outcome.js'
-import type { AuthTokenConfig } from './server-config.js'
-import { load, mustExit, mustRun } from '#support/server/config.js'
+import { seededRandom } from '#support/base.ts'
+import { parseAuthToken } from './auth-token.ts'
+import type { DeferredLogLine } from './outcome.ts'
+import type { AuthTokenConfig } from './server-config.ts'
+import { load, mustExit, mustRun } from '#support/server/config.ts'
 
 const INVALID = 'auth: invalid auth options'
 const JWT: AuthTokenConfig = { kind: 'jwt', signMethod: '', publicKeyFile: '', privateKeyFile: '', ttlMs: 300_000 }

@@ -1,11 +1,11 @@
 // Parses `--auth-token`: the kind of tokens, followed by options for signed ones:
 // `jwt,sign-method=RS256,priv-key=file,pub-key=file,ttl=5m`.
 
-import { MILLISECOND_NS, MINUTE_NS, parseDuration } from './duration.js'
-import { type ParseResult, parseFailure, parseSuccess } from './go-number.js'
-import { compareText } from './go-text.js'
-import { type DeferredLogLine, line } from './outcome.js'
-import type { AuthTokenConfig } from './server-config.js'
+import { MILLISECOND_NS, MINUTE_NS, parseDuration } from './duration.ts'
+import { type ParseResult, parseFailure, parseSuccess } from './go-number.ts'
+import { compareText } from './go-text.ts'
+import { type DeferredLogLine, line } from './outcome.ts'
+import type { AuthTokenConfig } from './server-config.ts'
 
 const INVALID = 'auth: invalid auth options'
 const JWT_TTL_NS = 5 * MINUTE_NS

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { type Given, errorOf, mustRun } from '#support/server/config.js'
+import { type Given, errorOf, mustRun } from '#support/server/config.ts'
 
 const VOLUME = '/bitnami/etcd/data'
 const machine = (mounts: string[], files: string[] = []): Given => ({

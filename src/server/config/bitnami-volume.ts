@@ -1,8 +1,8 @@
 // Bitnami's image of etcd stores its data in /bitnami/etcd/data, so files for that image mount a volume there and name
 // no data directory. etcd's default is in the working directory, where the data would be lost with the container.
 
-import { type DeferredLogLine, line } from './outcome.js'
-import type { Settings } from './settings.js'
+import { type DeferredLogLine, line } from './outcome.ts'
+import type { Settings } from './settings.ts'
 
 const DATA_DIR = '/bitnami/etcd/data'
 const MOUNT_POINTS = ['/bitnami', '/bitnami/etcd', DATA_DIR]

@@ -1,18 +1,18 @@
 // Builds the server's configuration from the checked settings.
 
-import { formatDuration, formatMs, parsePointInTime, humanBytes } from '../../base/index.js'
+import { formatDuration, formatMs, parsePointInTime, humanBytes } from '../../base/index.ts'
 import { join } from 'node:path'
-import { auditConfig } from './audit-config.js'
-import { discoveryConfig } from './discovery-config.js'
-import { HOUR_NS, MILLISECOND_NS, MINUTE_NS, SECOND_NS } from './duration.js'
-import { etcdDatabaseMs } from './etcd-database.js'
-import { formatGates, isGateOn, resolveGates } from './feature-gates.js'
-import { memoryLimitBytes } from './memory-limit.js'
-import { type DeferredLogLine, line } from './outcome.js'
-import type { Retention } from './retention.js'
-import type { AuthTokenConfig, LoggingConfig, ServerConfig, TlsConfig } from './server-config.js'
-import type { Settings } from './settings.js'
-import { type ListenUrl, canonicalHost, isIp, urlTexts } from './urls.js'
+import { auditConfig } from './audit-config.ts'
+import { discoveryConfig } from './discovery-config.ts'
+import { HOUR_NS, MILLISECOND_NS, MINUTE_NS, SECOND_NS } from './duration.ts'
+import { etcdDatabaseMs } from './etcd-database.ts'
+import { formatGates, isGateOn, resolveGates } from './feature-gates.ts'
+import { memoryLimitBytes } from './memory-limit.ts'
+import { type DeferredLogLine, line } from './outcome.ts'
+import type { Retention } from './retention.ts'
+import type { AuthTokenConfig, LoggingConfig, ServerConfig, TlsConfig } from './server-config.ts'
+import type { Settings } from './settings.ts'
+import { type ListenUrl, canonicalHost, isIp, urlTexts } from './urls.ts'
 
 const DEFAULT_QUOTA_BYTES = 2 * 1024 ** 3
 const LARGE_QUOTA_BYTES = 8 * 1024 ** 3

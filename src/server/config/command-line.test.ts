@@ -1,6 +1,6 @@
 import t from 'tap'
-import { usage } from './help.js'
-import { errorOf, load, messages, mustExit, mustRun } from '#support/server/config.js'
+import { usage } from './help.ts'
+import { errorOf, load, messages, mustExit, mustRun } from '#support/server/config.ts'
 
 t.test('syntax and value errors: plain text with usage on standard error, exit 2', async (t) => {
   const cases: [string[], string][] = [

@@ -1,13 +1,13 @@
 // Parses the command line by the rules of Go's flag package.
 
-import { shownArguments } from '../../base/index.js'
-import { FLAG_GROUPS, type FlagName, isFlagName, flagDefinition } from './flag-table.js'
-import { quote } from './go-text.js'
-import { flagHelp, usage } from './help.js'
-import { type ExitOutcome, exit } from './outcome.js'
-import { shownValue } from './environment.js'
-import { type Settings, isBooleanFlag } from './settings.js'
-import { suggestionFor } from './suggestion.js'
+import { shownArguments } from '../../base/index.ts'
+import { FLAG_GROUPS, type FlagName, isFlagName, flagDefinition } from './flag-table.ts'
+import { quote } from './go-text.ts'
+import { flagHelp, usage } from './help.ts'
+import { type ExitOutcome, exit } from './outcome.ts'
+import { shownValue } from './environment.ts'
+import { type Settings, isBooleanFlag } from './settings.ts'
+import { suggestionFor } from './suggestion.ts'
 
 /**
  * Applies `argv`, which excludes the program's name, to `settings`. Stops at the first argument that is not a flag, and

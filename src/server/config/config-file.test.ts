@@ -1,10 +1,10 @@
 import { normalize } from 'node:path'
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { matches } from '#support/match.js'
-import { FLAG_NAMES, fileKeyOf, flagDefinition } from './flag-table.js'
-import { readDocument } from './file-schema.js'
-import { type Given, errorOf, load, messages, mustExit, mustRun } from '#support/server/config.js'
+import { seededRandom } from '#support/base.ts'
+import { matches } from '#support/match.ts'
+import { FLAG_NAMES, fileKeyOf, flagDefinition } from './flag-table.ts'
+import { readDocument } from './file-schema.ts'
+import { type Given, errorOf, load, messages, mustExit, mustRun } from '#support/server/config.ts'
 
 const field = (kind: string, where: string, type: string) =>
   `error unmarshaling JSON: while decoding JSON: json: cannot unmarshal ${kind} into Go struct field ${where} of type ${type}`

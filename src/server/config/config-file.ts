@@ -1,13 +1,13 @@
 // Reads the configuration file: YAML, which includes JSON. With a file, flags and environment variables are ignored.
 
-import { type FileEntry, type UnknownKey, readDocument } from './file-schema.js'
-import { parseGates } from './feature-gates.js'
-import { FLAG_NAMES, type FlagName, isQuorateTextFlag, flagDefinition } from './flag-table.js'
-import { sortedUnique } from './go-text.js'
-import { type ExitOutcome, type DeferredLogLine, exit, line } from './outcome.js'
-import type { Settings } from './settings.js'
-import { parseUrlList, urlTexts } from './urls.js'
-import { parseYaml } from './yaml-document.js'
+import { type FileEntry, type UnknownKey, readDocument } from './file-schema.ts'
+import { parseGates } from './feature-gates.ts'
+import { FLAG_NAMES, type FlagName, isQuorateTextFlag, flagDefinition } from './flag-table.ts'
+import { sortedUnique } from './go-text.ts'
+import { type ExitOutcome, type DeferredLogLine, exit, line } from './outcome.ts'
+import type { Settings } from './settings.ts'
+import { parseUrlList, urlTexts } from './urls.ts'
+import { parseYaml } from './yaml-document.ts'
 
 /** Order in which etcd parses the URLs, with the name that its errors use for each. */
 const URL_KEYS: readonly (readonly [FlagName, string])[] = [

@@ -1,8 +1,8 @@
 // Defaults that depend on other values: the cluster of one member, and the host to advertise.
 
-import { type DeferredLogLine, line } from './outcome.js'
-import type { Settings } from './settings.js'
-import { type ListenUrl, joinHostPort } from './urls.js'
+import { type DeferredLogLine, line } from './outcome.ts'
+import type { Settings } from './settings.ts'
+import { type ListenUrl, joinHostPort } from './urls.ts'
 
 /** Address of the interface of the default route, or the reason why there is none. */
 export type DefaultHost = { readonly address: string } | { readonly error: string }

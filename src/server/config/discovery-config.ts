@@ -1,8 +1,8 @@
 // Configuration of the discovery of a new cluster's members, from the flags.
 
-import { MILLISECOND_NS } from './duration.js'
-import type { DiscoveryConfig } from './server-config.js'
-import type { Settings } from './settings.js'
+import { MILLISECOND_NS } from './duration.ts'
+import type { DiscoveryConfig } from './server-config.ts'
+import type { Settings } from './settings.ts'
 
 /** Longest delay of a timer. */
 const TIMER_MAX_MS = 2 ** 31 - 1

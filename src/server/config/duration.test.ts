@@ -1,7 +1,7 @@
 import t from 'tap'
-import { formatDuration } from '../../base/index.js'
-import { runSeed, seededRandom } from '#support/base.js'
-import { parseDuration } from './duration.js'
+import { formatDuration } from '../../base/index.ts'
+import { runSeed, seededRandom } from '#support/base.ts'
+import { parseDuration } from './duration.ts'
 
 t.test('parses durations in Go syntax', async (t) => {
   const good: [string, number][] = [

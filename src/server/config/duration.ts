@@ -1,8 +1,8 @@
 // Durations in Go's syntax (`1h30m`, `0.5s`, `100ms`), held as nanoseconds in a number.
 // Beyond 2^53 ns (104 days) the value is rounded to the nearest double.
 
-import { quote } from './go-text.js'
-import { type ParseResult, parseFailure, parseSuccess } from './go-number.js'
+import { quote } from './go-text.ts'
+import { type ParseResult, parseFailure, parseSuccess } from './go-number.ts'
 
 export const MILLISECOND_NS = 1e6
 export const SECOND_NS = 1e9

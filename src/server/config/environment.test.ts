@@ -1,9 +1,9 @@
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
-import { runSeed, seededRandom } from '#support/base.js'
-import { FLAG_NAMES, flagDefinition, envVariableOf } from './flag-table.js'
-import { isRemovedFlag } from './flags-removed.js'
-import { errorOf, load, messages, mustExit, mustRun } from '#support/server/config.js'
+import { runSeed, seededRandom } from '#support/base.ts'
+import { FLAG_NAMES, flagDefinition, envVariableOf } from './flag-table.ts'
+import { isRemovedFlag } from './flags-removed.ts'
+import { errorOf, load, messages, mustExit, mustRun } from '#support/server/config.ts'
 
 t.test('a variable has the effect of its flag', async (t) => {
   const { config, earlyLines } = mustRun({ env: { ETCD_NAME: 'x', ETCD_WAL_DIR: '/w', ETCD_PRE_VOTE: 'False' } })

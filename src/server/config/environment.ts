@@ -1,12 +1,12 @@
 // Reads the ETCD_* variables, one for each flag. They are ignored if there is a configuration file.
 
-import { REDACTED, withoutSecrets } from '../../base/index.js'
-import { FLAG_NAMES, type FlagName, envVariableOf } from './flag-table.js'
-import { isRemovedFlag } from './flags-removed.js'
-import { quote } from './go-text.js'
-import { type DeferredLogLine, line } from './outcome.js'
-import { BITNAMI_PASSWORD, BITNAMI_PASSWORD_FILE } from './secret-settings.js'
-import type { Settings } from './settings.js'
+import { REDACTED, withoutSecrets } from '../../base/index.ts'
+import { FLAG_NAMES, type FlagName, envVariableOf } from './flag-table.ts'
+import { isRemovedFlag } from './flags-removed.ts'
+import { quote } from './go-text.ts'
+import { type DeferredLogLine, line } from './outcome.ts'
+import { BITNAMI_PASSWORD, BITNAMI_PASSWORD_FILE } from './secret-settings.ts'
+import type { Settings } from './settings.ts'
 
 export interface EnvironmentResult {
   readonly lines: readonly DeferredLogLine[]

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { containing } from '#support/match.js'
-import { errorOf, mustRun } from '#support/server/config.js'
+import { containing } from '#support/match.ts'
+import { errorOf, mustRun } from '#support/server/config.ts'
 
 const flag = (value: string): string => `--quorate-etcd-database=${value}`
 const KEYS = '--quorate-encryption-keys=keys'

@@ -1,8 +1,8 @@
 // Parses and checks `--quorate-etcd-database`.
 
-import { MILLISECOND_NS, parseDuration } from './duration.js'
-import { quote } from './go-text.js'
-import type { Settings } from './settings.js'
+import { MILLISECOND_NS, parseDuration } from './duration.ts'
+import { quote } from './go-text.ts'
+import type { Settings } from './settings.ts'
 
 const INTERVAL_MIN_MS = 100
 

@@ -1,8 +1,8 @@
 // Feature gates of etcd 3.7: features with a stage, switched by --feature-gates.
 
-import { type FlagEffect, WORKS, noEffect } from './flag-row.js'
-import { type ParseResult, parseFailure, parseSuccess, parseBoolean } from './go-number.js'
-import { compareText, quote } from './go-text.js'
+import { type FlagEffect, WORKS, noEffect } from './flag-row.ts'
+import { type ParseResult, parseFailure, parseSuccess, parseBoolean } from './go-number.ts'
+import { compareText, quote } from './go-text.ts'
 
 type GateStage = 'ALPHA' | 'BETA'
 

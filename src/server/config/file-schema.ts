@@ -1,13 +1,13 @@
 // Keys of a configuration file, derived from the flag table, and the parsing of typed values. Like etcd's decoder, it
 // does not convert between types. Differs: a duration may also be text, as on the command line.
 
-import { nearestName } from '../../base/index.js'
-import { parseDuration } from './duration.js'
-import type { FlagKind } from './flag-row.js'
-import { FLAG_NAMES, type FlagName, fileKeyOf, flagDefinition } from './flag-table.js'
-import { isRemovedFlag } from './flags-removed.js'
-import { INTEGER_RANGES } from './go-number.js'
-import { compareText } from './go-text.js'
+import { nearestName } from '../../base/index.ts'
+import { parseDuration } from './duration.ts'
+import type { FlagKind } from './flag-row.ts'
+import { FLAG_NAMES, type FlagName, fileKeyOf, flagDefinition } from './flag-table.ts'
+import { isRemovedFlag } from './flags-removed.ts'
+import { INTEGER_RANGES } from './go-number.ts'
+import { compareText } from './go-text.ts'
 
 /** A key of the configuration file that has no command-line flag. */
 type FileOnlyKey = 'client-transport-security.allowed-cn'

@@ -1,8 +1,8 @@
 // Generates the section of docs/reference/flags.md about the flags.
 
-import type { FlagEffect, FlagRow } from './flag-row.js'
-import { GATE_SPECS } from './feature-gates.js'
-import { FLAG_GROUPS } from './flag-table.js'
+import type { FlagEffect, FlagRow } from './flag-row.ts'
+import { GATE_SPECS } from './feature-gates.ts'
+import { FLAG_GROUPS } from './flag-table.ts'
 
 export const FLAGS_MARKER = '<!-- flags -->'
 

@@ -1,6 +1,6 @@
 // Types and helpers for defining a flag: one row of the table in flag-table.ts.
 
-import type { ListenUrl } from './urls.js'
+import type { ListenUrl } from './urls.ts'
 
 /** Effect of a flag on the server. */
 export type FlagEffect =

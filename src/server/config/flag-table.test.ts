@@ -2,10 +2,10 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { format, resolveConfig } from 'prettier'
 import t from 'tap'
-import { FLAGS_MARKER, flagDocs } from './flag-docs.js'
-import { FLAG_GROUPS, FLAG_NAMES, fileKeyOf, flagDefinition, envVariableOf } from './flag-table.js'
-import { isRemovedFlag } from './flags-removed.js'
-import { Settings } from './settings.js'
+import { FLAGS_MARKER, flagDocs } from './flag-docs.ts'
+import { FLAG_GROUPS, FLAG_NAMES, fileKeyOf, flagDefinition, envVariableOf } from './flag-table.ts'
+import { isRemovedFlag } from './flags-removed.ts'
+import { Settings } from './settings.ts'
 
 /** All flags of etcd 3.7.1 except the ignored ones. */
 const FLAGS_OF_3_7 = `

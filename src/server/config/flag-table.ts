@@ -1,9 +1,9 @@
 // Single table of all flags, from which parsing, environment, configuration file, help and documentation are derived.
 
-import type { FlagValueByKind, FlagRow } from './flag-row.js'
-import { clusteringFlags } from './flags-clustering.js'
-import { deprecatedFlags } from './flags-deprecated.js'
-import { memberFlags } from './flags-member.js'
+import type { FlagValueByKind, FlagRow } from './flag-row.ts'
+import { clusteringFlags } from './flags-clustering.ts'
+import { deprecatedFlags } from './flags-deprecated.ts'
+import { memberFlags } from './flags-member.ts'
 import {
   commandFlags,
   featureFlags,
@@ -12,10 +12,10 @@ import {
   monitoringFlags,
   tracingFlags,
   unsafeFlags,
-} from './flags-operation.js'
-import { quorateFlags } from './flags-quorate.js'
-import { removedFlags } from './flags-removed.js'
-import { authFlags, securityFlags } from './flags-security.js'
+} from './flags-operation.ts'
+import { quorateFlags } from './flags-quorate.ts'
+import { removedFlags } from './flags-removed.ts'
+import { authFlags, securityFlags } from './flags-security.ts'
 
 const table = {
   ...memberFlags,

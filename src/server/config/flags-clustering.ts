@@ -1,6 +1,6 @@
 // Flags about the other members: bootstrap, discovery, compaction policy.
 
-import { WORKS, noEffect, row } from './flag-row.js'
+import { WORKS, noEffect, row } from './flag-row.ts'
 
 const V2_STAGES = ['write-only', 'write-only-skip-check', 'write-only-drop-data', 'gone'] as const
 

@@ -1,12 +1,12 @@
 // Flags of etcd 3.4 to 3.6 that 3.7 no longer has, still accepted because deployment tools pass them.
 // Differs: etcd 3.7 refuses them on the command line.
 
-import { type GateName, gateEffect } from './feature-gates.js'
-import { type FlagKind, type FlagRow, row } from './flag-row.js'
-import { clusteringFlags } from './flags-clustering.js'
-import { memberFlags } from './flags-member.js'
-import { featureFlags, tracingFlags } from './flags-operation.js'
-import { securityFlags } from './flags-security.js'
+import { type GateName, gateEffect } from './feature-gates.ts'
+import { type FlagKind, type FlagRow, row } from './flag-row.ts'
+import { clusteringFlags } from './flags-clustering.ts'
+import { memberFlags } from './flags-member.ts'
+import { featureFlags, tracingFlags } from './flags-operation.ts'
+import { securityFlags } from './flags-security.ts'
 
 /** Defines a deprecated name for the flag `name`, with the same type, default and effect. */
 const renamed = <K extends FlagKind>(name: string, now: FlagRow<K>, fileKey?: string): FlagRow<K> =>

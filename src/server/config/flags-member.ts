@@ -1,6 +1,6 @@
 // Flags of the member itself: storage, timing, listeners, limits.
 
-import { WORKS, noEffect, row } from './flag-row.js'
+import { WORKS, noEffect, row } from './flag-row.ts'
 
 const NO_BBOLT = 'the store is not a bbolt database'
 

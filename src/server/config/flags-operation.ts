@@ -1,6 +1,6 @@
 // Flags for the operation of the server: metrics, logs, tracing and checks; also the unsafe and the ignored ones.
 
-import { WORKS, noEffect, worksWithLimit, row } from './flag-row.js'
+import { WORKS, noEffect, worksWithLimit, row } from './flag-row.ts'
 
 const DEFAULT_ROTATION = '{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}'
 

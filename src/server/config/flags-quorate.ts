@@ -1,7 +1,7 @@
 // Flags that etcd does not have. They begin with `quorate-`, so they cannot clash with future flags of etcd.
 
-import { REVISION_BUMP } from '../../base/index.js'
-import { WORKS, row } from './flag-row.js'
+import { REVISION_BUMP } from '../../base/index.ts'
+import { WORKS, row } from './flag-row.ts'
 
 export const quorateFlags = {
   'quorate-audit-output': row(

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { containing } from '#support/match.js'
-import { errorOf, type Given, messages, mustRun } from '#support/server/config.js'
+import { containing } from '#support/match.ts'
+import { errorOf, type Given, messages, mustRun } from '#support/server/config.ts'
 
 /** Flag, its default in `etcd --help` of 3.4 or 3.5, and a value that asks for the feature. */
 const REMOVED = [

@@ -3,7 +3,7 @@
 // is only logged as an error, because etcd 3.7 starts with it, and Kubespray sets ETCD_ENABLE_V2=true.
 // Differs: etcd 3.7 refuses the defaults on the command line too.
 
-import { type FlagKind, type FlagRow, noEffect, row } from './flag-row.js'
+import { type FlagKind, type FlagRow, noEffect, row } from './flag-row.ts'
 
 /** Defines a removed flag. `why` appears in the error message for any value but the default. */
 const removed = <K extends FlagKind>(kind: K, initial: string, why: string): FlagRow<K> =>

@@ -1,6 +1,6 @@
 // Flags about TLS, HTTP origins, users and tokens.
 
-import { WORKS, noEffect, worksWithLimit, row } from './flag-row.js'
+import { WORKS, noEffect, worksWithLimit, row } from './flag-row.ts'
 
 const client = (key: string) => ({ fileKey: `client-transport-security.${key}` })
 const peer = (key: string) => ({ fileKey: `peer-transport-security.${key}` })

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { parseBoolean, parseInteger } from './go-number.js'
+import { parseBoolean, parseInteger } from './go-number.ts'
 
 t.test('integers: prefixes, separators, ranges', async (t) => {
   const cases: (readonly [string, 'int' | 'uint' | 'uint32' | 'int64', number | string])[] = [

@@ -1,6 +1,6 @@
 // Booleans and integers as Go's flag package reads them.
 
-export { type ParseResult, parseFailure, parseSuccess } from '../../base/index.js'
+export { type ParseResult, parseFailure, parseSuccess } from '../../base/index.ts'
 
 const TRUE = new Set(['1', 't', 'T', 'TRUE', 'true', 'True'])
 const FALSE = new Set(['0', 'f', 'F', 'FALSE', 'false', 'False'])

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { humanBytes } from '../../base/index.js'
-import { quote, quoteList } from './go-text.js'
+import { humanBytes } from '../../base/index.ts'
+import { quote, quoteList } from './go-text.ts'
 
 t.test('quotes and sizes are printed as Go prints them', async (t) => {
   t.equal(quote('a"b\\\n\x01é\u200b\u{10ffff}'), '"a\\"b\\\\\\n\\x01é\\u200b\\U0010ffff"')

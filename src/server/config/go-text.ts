@@ -1,6 +1,6 @@
 // Go's text formats, which occur in etcd's error messages and which operators' tools compare.
 
-import { quote } from '../../base/index.js'
+import { quote } from '../../base/index.ts'
 
 export { quote }
 

@@ -1,7 +1,7 @@
 // Texts of -h and --version.
 
-import { BUILD } from '../../base/index.js'
-import { FLAG_GROUPS } from './flag-table.js'
+import { BUILD } from '../../base/index.ts'
+import { FLAG_GROUPS } from './flag-table.ts'
 
 /** etcd version that the server reports to clients, tools and peers. scripts/etcd-suite.mjs uses the same version. */
 export const SERVER_VERSION = '3.7.3'

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { type Given, load, mustExit, mustRun } from '#support/server/config.js'
-import { FLAG_NAMES, envVariableOf } from './flag-table.js'
+import { type Given, load, mustExit, mustRun } from '#support/server/config.ts'
+import { FLAG_NAMES, envVariableOf } from './flag-table.ts'
 
 const warningsOf = (given: Given, subject: RegExp): string[] =>
   load(given).lines.flatMap(({ level, message }) => (level === 'warn' && subject.test(message) ? message : []))

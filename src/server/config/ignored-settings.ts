@@ -1,9 +1,9 @@
 // Warns of settings that are ignored, although the operator may rely on them. Protection that would be ignored
 // stops the start instead (protection.ts).
 
-import { FLAG_NAMES, fileKeyOf, envVariableOf } from './flag-table.js'
-import { type DeferredLogLine, line } from './outcome.js'
-import type { Settings } from './settings.js'
+import { FLAG_NAMES, fileKeyOf, envVariableOf } from './flag-table.ts'
+import { type DeferredLogLine, line } from './outcome.ts'
+import type { Settings } from './settings.ts'
 
 /** Returns a warning for each `--quorate-*` flag or variable that is ignored because there is a configuration file. */
 export const ignoredFlagWarnings = (commandLine: Settings, env: NodeJS.ProcessEnv): DeferredLogLine[] =>

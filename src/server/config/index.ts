@@ -1,11 +1,11 @@
-export { optionsToArguments, optionName } from './option-types.js'
-export { humanBytes } from '../../base/index.js'
-export { parseDuration } from './duration.js'
-export { FLAG_GROUPS, isFlagName } from './flag-table.js'
-export { isGateOn } from './feature-gates.js'
-export { type ParseResult, parseBoolean, parseInteger } from './go-number.js'
-export { quote } from './go-text.js'
-export { CIPHER_SUITES, HTTP2_SUITES } from './start-checks.js'
+export { optionsToArguments, optionName } from './option-types.ts'
+export { humanBytes } from '../../base/index.ts'
+export { parseDuration } from './duration.ts'
+export { FLAG_GROUPS, isFlagName } from './flag-table.ts'
+export { isGateOn } from './feature-gates.ts'
+export { type ParseResult, parseBoolean, parseInteger } from './go-number.ts'
+export { quote } from './go-text.ts'
+export { CIPHER_SUITES, HTTP2_SUITES } from './start-checks.ts'
 
 export {
   type LookupHost,
@@ -14,14 +14,14 @@ export {
   joinProblem,
   newClusterProblem,
   urlInequality,
-} from './new-cluster.js'
-export { MEMORY_BYTES_MIN, parseSize } from './memory-limit.js'
-export { parseYaml } from './yaml-document.js'
-export { BUILD_LINES, COMMAND_SUMMARIES, SERVER_VERSION, flagList } from './help.js'
-export { suggestionFor } from './suggestion.js'
-export { UNKNOWN_PLATFORM, loadConfig } from './load-config.js'
-export type { ConfigOutcome, ExitOutcome, DeferredLogLine, RunOutcome } from './outcome.js'
-export type { LoggingConfig, ServerConfig, TlsFiles } from './server-config.js'
+} from './new-cluster.ts'
+export { MEMORY_BYTES_MIN, parseSize } from './memory-limit.ts'
+export { parseYaml } from './yaml-document.ts'
+export { BUILD_LINES, COMMAND_SUMMARIES, SERVER_VERSION, flagList } from './help.ts'
+export { suggestionFor } from './suggestion.ts'
+export { UNKNOWN_PLATFORM, loadConfig } from './load-config.ts'
+export type { ConfigOutcome, ExitOutcome, DeferredLogLine, RunOutcome } from './outcome.ts'
+export type { LoggingConfig, ServerConfig, TlsFiles } from './server-config.ts'
 export {
   type ListenUrl,
   canonicalHost,
@@ -34,4 +34,4 @@ export {
   parseUrlList,
   splitHostPort,
   urlTexts,
-} from './urls.js'
+} from './urls.ts'

@@ -1,10 +1,10 @@
 // For any input, loading ends with one of its two outcomes and never throws.
 
 import t from 'tap'
-import { runSeed, seededRandom } from '#support/base.js'
-import { FLAG_NAMES, fileKeyOf, envVariableOf } from './flag-table.js'
-import { UNKNOWN_PLATFORM, loadConfig } from './load-config.js'
-import type { ConfigOutcome } from './outcome.js'
+import { runSeed, seededRandom } from '#support/base.ts'
+import { FLAG_NAMES, fileKeyOf, envVariableOf } from './flag-table.ts'
+import { UNKNOWN_PLATFORM, loadConfig } from './load-config.ts'
+import type { ConfigOutcome } from './outcome.ts'
 
 const VALUES = [
   ...[

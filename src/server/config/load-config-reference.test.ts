@@ -8,9 +8,9 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
-import { readOperatorFileSync } from '../../files/index.js'
-import { FLAG_NAMES } from './flag-table.js'
-import { UNKNOWN_PLATFORM, loadConfig } from './load-config.js'
+import { readOperatorFileSync } from '../../files/index.ts'
+import { FLAG_NAMES } from './flag-table.ts'
+import { UNKNOWN_PLATFORM, loadConfig } from './load-config.ts'
 
 const etcd = join(import.meta.dirname, '../../../.reference/3.5/etcd')
 const skip = existsSync(etcd) ? false : 'etcd 3.5 is missing (scripts/install/reference-etcd.sh gets it)'

@@ -1,7 +1,7 @@
 import { normalize } from 'node:path'
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { type Given, errorOf, messages, mustExit, mustRun } from '#support/server/config.js'
+import { matches } from '#support/match.ts'
+import { type Given, errorOf, messages, mustExit, mustRun } from '#support/server/config.ts'
 
 t.test('reports broken rules in the order and words of etcd', async (t) => {
   const cases: [string[], string][] = [

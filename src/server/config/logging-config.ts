@@ -1,11 +1,11 @@
 // Checks the logging flags in etcd's order and returns the settings of the logger.
 
-import { errorText } from '../../base/index.js'
-import { type ExitOutcome, exit } from './outcome.js'
-import { type ParseResult, parseFailure, parseSuccess } from './go-number.js'
-import { quote, quoteList } from './go-text.js'
-import type { LogRotation, LoggingConfig } from './server-config.js'
-import type { Settings } from './settings.js'
+import { errorText } from '../../base/index.ts'
+import { type ExitOutcome, exit } from './outcome.ts'
+import { type ParseResult, parseFailure, parseSuccess } from './go-number.ts'
+import { quote, quoteList } from './go-text.ts'
+import type { LogRotation, LoggingConfig } from './server-config.ts'
+import type { Settings } from './settings.ts'
 
 /** Names of levels in lower case; any case is accepted. */
 const LEVELS: ReadonlyMap<string, LoggingConfig['level']> = new Map([

@@ -1,8 +1,8 @@
 import t from 'tap'
-import { containing } from '#support/match.js'
-import { parseSize } from './memory-limit.js'
-import { optionsToArguments } from './option-types.js'
-import { errorOf, mustRun } from '#support/server/config.js'
+import { containing } from '#support/match.ts'
+import { parseSize } from './memory-limit.ts'
+import { optionsToArguments } from './option-types.ts'
+import { errorOf, mustRun } from '#support/server/config.ts'
 
 const MIB = 2 ** 20
 

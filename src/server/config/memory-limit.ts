@@ -1,7 +1,7 @@
 // Parses and checks `--quorate-memory-limit`.
 
-import { quote } from './go-text.js'
-import type { Settings } from './settings.js'
+import { quote } from './go-text.ts'
+import type { Settings } from './settings.ts'
 
 /** Smallest limit under which a member works: Node.js itself takes half of it. */
 export const MEMORY_BYTES_MIN = 192 * 1024 * 1024

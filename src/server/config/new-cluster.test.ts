@@ -1,6 +1,6 @@
 import t from 'tap'
-import { newClusterProblem } from './new-cluster.js'
-import { mustRun } from '#support/server/config.js'
+import { newClusterProblem } from './new-cluster.ts'
+import { mustRun } from '#support/server/config.ts'
 
 const lookup = async (host: string): Promise<string> => {
   if (host === 'gone') throw new Error('lookup gone: no such host')

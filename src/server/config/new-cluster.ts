@@ -1,9 +1,9 @@
 // Checks of --initial-cluster that etcd makes before a member without a log starts a new cluster.
 
-import { errorText } from '../../base/index.js'
-import { quoteList, quote } from './go-text.js'
-import type { ServerConfig } from './server-config.js'
-import { type ListenUrl, canonicalHost, isIp, isUnix, joinHostPort, urlTexts } from './urls.js'
+import { errorText } from '../../base/index.ts'
+import { quoteList, quote } from './go-text.ts'
+import type { ServerConfig } from './server-config.ts'
+import { type ListenUrl, canonicalHost, isIp, isUnix, joinHostPort, urlTexts } from './urls.ts'
 
 /** Returns an IP address of the host. Rejects if it cannot be resolved. */
 export type LookupHost = (hostname: string) => Promise<string>

@@ -1,8 +1,8 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { throws } from '#support/match.js'
-import { optionsToArguments, optionTypes } from './option-types.js'
+import { throws } from '#support/match.ts'
+import { optionsToArguments, optionTypes } from './option-types.ts'
 
 t.test('src/server/embed/flag-options.ts has an option for every flag', async (t) => {
   const path = join(import.meta.dirname, '../../../src/server/embed/flag-options.ts')

@@ -1,9 +1,9 @@
 // Turns the flags into options for programs that embed a member: generates the interface `FlagOptions`, and converts
 // such options back to arguments.
 
-import { unknownOption } from '../../base/index.js'
-import type { FlagRow } from './flag-row.js'
-import { FLAG_GROUPS, type FlagName, isFlagName, flagDefinition } from './flag-table.js'
+import { unknownOption } from '../../base/index.ts'
+import type { FlagRow } from './flag-row.ts'
+import { FLAG_GROUPS, type FlagName, isFlagName, flagDefinition } from './flag-table.ts'
 
 /** Flag groups that get no options: the embedding API replaces them, or they make sense only for a separate process. */
 const LEFT_OUT: ReadonlySet<string> = new Set(['Logging', 'Command', 'Deprecated', 'Removed', 'Ignored'])

@@ -1,8 +1,8 @@
 // Outcome of loading the configuration.
 
-import { withoutSecrets } from '../../base/index.js'
-import type { LogFields } from '../../env/index.js'
-import type { LoggingConfig, ServerConfig } from './server-config.js'
+import { withoutSecrets } from '../../base/index.ts'
+import type { LogFields } from '../../env/index.ts'
+import type { LoggingConfig, ServerConfig } from './server-config.ts'
 
 /** Log line to write as soon as its logger exists. */
 export interface DeferredLogLine {

@@ -1,10 +1,10 @@
 // Refuses a start in which a setting asks for protection, and nothing gives it. Differs: etcd starts, at best with a
 // warning, and the operator believes that the member is closed or encrypted.
 
-import { type FlagName, envVariableOf, fileKeyOf, flagDefinition } from './flag-table.js'
-import { parseBoolean } from './go-number.js'
-import type { Settings } from './settings.js'
-import { isTls, parseCluster } from './urls.js'
+import { type FlagName, envVariableOf, fileKeyOf, flagDefinition } from './flag-table.ts'
+import { parseBoolean } from './go-number.ts'
+import type { Settings } from './settings.ts'
+import { isTls, parseCluster } from './urls.ts'
 
 /** Each flag that asks for protection, with the other flags that give the same protection. */
 const ALSO_GIVEN_BY = {

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { containing } from '#support/match.js'
-import { errorOf, mustRun } from '#support/server/config.js'
+import { containing } from '#support/match.ts'
+import { errorOf, mustRun } from '#support/server/config.ts'
 
 const READS = '--quorate-learner-reads'
 const AUTO = [READS, '--name=r', '--initial-cluster-state=auto', '--max-learners=2']

@@ -1,6 +1,6 @@
-import { HOUR_NS, MILLISECOND_NS, parseDuration } from './duration.js'
-import { type ParseResult, parseFailure, parseSuccess } from './go-number.js'
-import type { CompactionPolicy } from './server-config.js'
+import { HOUR_NS, MILLISECOND_NS, parseDuration } from './duration.ts'
+import { type ParseResult, parseFailure, parseSuccess } from './go-number.ts'
+import type { CompactionPolicy } from './server-config.ts'
 
 /** Parsed value of --auto-compaction-retention. */
 export interface Retention {

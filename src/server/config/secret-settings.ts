@@ -2,11 +2,11 @@
 // encryption keys that is empty or misspelt. Such a member would start open or unencrypted.
 // etcd's own settings get no such checks: its sample file has empty ones, and Kubernetes injects similar variables.
 
-import { nearestName } from '../../base/index.js'
-import { FLAG_NAMES, envVariableOf, fileKeyOf } from './flag-table.js'
-import { quote } from './go-text.js'
-import { hasProtection } from './protection.js'
-import type { Settings } from './settings.js'
+import { nearestName } from '../../base/index.ts'
+import { FLAG_NAMES, envVariableOf, fileKeyOf } from './flag-table.ts'
+import { quote } from './go-text.ts'
+import { hasProtection } from './protection.ts'
+import type { Settings } from './settings.ts'
 
 const PASSWORD_FILE = 'quorate-root-password-file'
 const KEYS = 'quorate-encryption-keys'

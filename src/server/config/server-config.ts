@@ -1,9 +1,9 @@
 // Typed, immutable configuration of the server. All of its values were checked.
 
-import type { Key } from '../../base/index.js'
-import type { FeatureGate } from './feature-gates.js'
-import type { FlagValues } from './flag-table.js'
-import type { ListenUrl } from './urls.js'
+import type { Key } from '../../base/index.ts'
+import type { FeatureGate } from './feature-gates.ts'
+import type { FlagValues } from './flag-table.ts'
+import type { ListenUrl } from './urls.ts'
 
 /** Kind of the tokens that authenticate users. */
 export type AuthTokenConfig =

@@ -1,9 +1,9 @@
 // Collects the values of all flags from the command line, the environment or the file.
 
-import { MILLISECOND_NS, parseDuration } from './duration.js'
-import { parseGates } from './feature-gates.js'
-import type { FlagKind, FlagRow } from './flag-row.js'
-import { FLAG_NAMES, type FlagName, type FlagValue, type FlagValues, flagDefinition } from './flag-table.js'
+import { MILLISECOND_NS, parseDuration } from './duration.ts'
+import { parseGates } from './feature-gates.ts'
+import type { FlagKind, FlagRow } from './flag-row.ts'
+import { FLAG_NAMES, type FlagName, type FlagValue, type FlagValues, flagDefinition } from './flag-table.ts'
 import {
   type IntegerType,
   type ParseResult,
@@ -11,9 +11,9 @@ import {
   parseSuccess,
   parseBoolean,
   parseInteger,
-} from './go-number.js'
-import { quote, sortedUnique } from './go-text.js'
-import { parseUrlList, urlTexts } from './urls.js'
+} from './go-number.ts'
+import { quote, sortedUnique } from './go-text.ts'
+import { parseUrlList, urlTexts } from './urls.ts'
 
 export class Settings {
   readonly #values = new Map<FlagName, unknown>()

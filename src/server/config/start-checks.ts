@@ -1,8 +1,8 @@
 // Checks that etcd makes during the start. Their errors appear in the fatal line `discovery failed`.
 
-import { quote, quoteList } from './go-text.js'
-import type { Settings } from './settings.js'
-import { isTls } from './urls.js'
+import { quote, quoteList } from './go-text.ts'
+import type { Settings } from './settings.ts'
+import { isTls } from './urls.ts'
 
 export const HTTP2_SUITES = [
   'TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256',

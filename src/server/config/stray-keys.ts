@@ -1,11 +1,11 @@
 // Refuses an unknown key of the configuration file that asks for protection which the file lacks: a misspelt key or
 // section, a key at the wrong indentation, or a flag's name in place of its key.
 
-import { COMPARED_MAX, type UnknownKey } from './file-schema.js'
-import { fileKeyOf } from './flag-table.js'
-import { PROTECTIVE_FLAGS, type ProtectiveFlag, asksForProtection, hasProtection } from './protection.js'
-import { secretFlagNear } from './secret-settings.js'
-import type { Settings } from './settings.js'
+import { COMPARED_MAX, type UnknownKey } from './file-schema.ts'
+import { fileKeyOf } from './flag-table.ts'
+import { PROTECTIVE_FLAGS, type ProtectiveFlag, asksForProtection, hasProtection } from './protection.ts'
+import { secretFlagNear } from './secret-settings.ts'
+import type { Settings } from './settings.ts'
 
 const PEER_SECTION = 'peer-transport-security'
 /** This key has no flag. It gives the protection of `--client-cert-allowed-hostname`. */

@@ -1,11 +1,11 @@
 // Moves the values of deprecated flags to their successors. Using both at once is an error. Checks removed flags.
 
-import { deprecationText } from './flags-deprecated.js'
-import { type RemovedFlag, isRemovedFlag } from './flags-removed.js'
-import { FLAG_NAMES, isFlagName, flagDefinition } from './flag-table.js'
-import { quote } from './go-text.js'
-import { type DeferredLogLine, line } from './outcome.js'
-import type { Settings } from './settings.js'
+import { deprecationText } from './flags-deprecated.ts'
+import { type RemovedFlag, isRemovedFlag } from './flags-removed.ts'
+import { FLAG_NAMES, isFlagName, flagDefinition } from './flag-table.ts'
+import { quote } from './go-text.ts'
+import { type DeferredLogLine, line } from './outcome.ts'
+import type { Settings } from './settings.ts'
 
 /** Copies each deprecated flag's value to the flag or gate that replaces it. Returns an error if both were given. */
 export const applyDeprecatedFlags = (settings: Settings): string | undefined => {

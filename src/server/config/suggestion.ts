@@ -1,4 +1,4 @@
-import { nearestName } from '../../base/index.js'
+import { nearestName } from '../../base/index.ts'
 
 /** Minimum length of a word for a suggestion by substring. Shorter words occur in too many names. */
 const PART_LENGTH_MIN = 4

@@ -1,10 +1,10 @@
 import t from 'tap'
-import { runSeed, seededRandom } from '#support/base.js'
-import { matches } from '#support/match.js'
-import { parseDuration } from './duration.js'
-import { parseInteger } from './go-number.js'
-import { quote } from './go-text.js'
-import { canonicalHost, isIp, joinHostPort, parseCluster, parseListenUrl, socketPath, splitHostPort } from './urls.js'
+import { runSeed, seededRandom } from '#support/base.ts'
+import { matches } from '#support/match.ts'
+import { parseDuration } from './duration.ts'
+import { parseInteger } from './go-number.ts'
+import { quote } from './go-text.ts'
+import { canonicalHost, isIp, joinHostPort, parseCluster, parseListenUrl, socketPath, splitHostPort } from './urls.ts'
 
 t.test('parses URLs', async (t) => {
   const text = (input: string) => {

@@ -1,9 +1,9 @@
 // etcd's rules for the URLs and lists of URLs in flags.
 
-import { type ParseResult, parseFailure, parseUrl, parseSuccess, splitHostPort } from '../../base/index.js'
-import { compareText } from './go-text.js'
+import { type ParseResult, parseFailure, parseUrl, parseSuccess, splitHostPort } from '../../base/index.ts'
+import { compareText } from './go-text.ts'
 
-export { canonicalHost, isIp, joinHostPort, splitHostPort } from '../../base/index.js'
+export { canonicalHost, isIp, joinHostPort, splitHostPort } from '../../base/index.ts'
 
 type Scheme = 'http' | 'https' | 'unix' | 'unixs'
 

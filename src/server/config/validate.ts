@@ -1,15 +1,15 @@
 // Rules that combine several flags, in etcd's order and words. The first broken rule is reported.
 
-import { REVISION_BUMP_MAX, formatDuration, parsePointInTime, parseS3Url } from '../../base/index.js'
-import { DEFAULT_CLUSTER } from './default-cluster.js'
-import { validateAuditFlags } from './audit-config.js'
-import { validateEtcdDatabaseFlag } from './etcd-database.js'
-import { resolveGates } from './feature-gates.js'
-import { quote } from './go-text.js'
-import { validateMemoryLimit } from './memory-limit.js'
-import { type DeferredLogLine, line } from './outcome.js'
-import type { Settings } from './settings.js'
-import { type ListenUrl, isIp, isUnix, parseCluster, splitHostPort, urlTexts } from './urls.js'
+import { REVISION_BUMP_MAX, formatDuration, parsePointInTime, parseS3Url } from '../../base/index.ts'
+import { DEFAULT_CLUSTER } from './default-cluster.ts'
+import { validateAuditFlags } from './audit-config.ts'
+import { validateEtcdDatabaseFlag } from './etcd-database.ts'
+import { resolveGates } from './feature-gates.ts'
+import { quote } from './go-text.ts'
+import { validateMemoryLimit } from './memory-limit.ts'
+import { type DeferredLogLine, line } from './outcome.ts'
+import type { Settings } from './settings.ts'
+import { type ListenUrl, isIp, isUnix, parseCluster, splitHostPort, urlTexts } from './urls.ts'
 
 export const UNSET_ADVERTISE = '--advertise-client-urls is required when --listen-client-urls is set explicitly'
 

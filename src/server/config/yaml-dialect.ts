@@ -12,7 +12,7 @@ import {
   isScalar,
   visit,
 } from 'yaml'
-import { quote } from '../../base/index.js'
+import { quote } from '../../base/index.ts'
 
 /** Internals of `Lexer` that control indentation. They are private and may change, so a test compares with etcd. */
 interface LexerState extends Record<LexerStep, () => Generator<string, unknown>> {

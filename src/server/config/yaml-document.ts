@@ -2,8 +2,8 @@
 // JSON form.
 
 import { Composer, type Document, LineCounter, Parser, type ScalarTag, type YAMLError } from 'yaml'
-import { errorText } from '../../base/index.js'
-import { type ParseResult, parseFailure, parseSuccess } from './go-number.js'
+import { errorText } from '../../base/index.ts'
+import { type ParseResult, parseFailure, parseSuccess } from './go-number.ts'
 import {
   GO_NUMBER,
   adaptValues,
@@ -11,8 +11,8 @@ import {
   isToleratedByEtcd,
   lenientLexer,
   refuseOverridingMerges,
-} from './yaml-dialect.js'
-import { decodeYaml } from './yaml-text.js'
+} from './yaml-dialect.ts'
+import { decodeYaml } from './yaml-text.ts'
 
 interface YamlFile {
   /** Maps as `Map`, integers as bigint; null for an empty file. */

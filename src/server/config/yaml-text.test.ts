@@ -1,5 +1,5 @@
 import t from 'tap'
-import { decodeYaml } from './yaml-text.js'
+import { decodeYaml } from './yaml-text.ts'
 
 const TEXT = 'name: näme 𐍈 €\n# c\n'
 

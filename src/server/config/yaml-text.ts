@@ -1,7 +1,7 @@
 // Decodes a YAML file to text as etcd's reader does: UTF-8, or UTF-16 after a byte order mark.
 
-import { decodeStrictly } from '../../base/index.js'
-import { type ParseResult, parseFailure, parseSuccess } from './go-number.js'
+import { decodeStrictly } from '../../base/index.ts'
+import { type ParseResult, parseFailure, parseSuccess } from './go-number.ts'
 
 /**
  * Decodes the file, and converts every kind of YAML 1.1 line break to `\n`. Otherwise the parser, which knows fewer

@@ -3,5 +3,5 @@ export {
   type DiscoveryView,
   joinThroughService,
   openDiscoveryView,
-} from './join-through-service.js'
-export { clusterFromSrv } from './srv-cluster.js'
+} from './join-through-service.ts'
+export { clusterFromSrv } from './srv-cluster.ts'

@@ -1,12 +1,12 @@
 import t from 'tap'
-import { memberId } from '../../base/index.js'
-import { seededRandom } from '#support/base.js'
-import { recordingLogger } from '#support/server.js'
-import { HandClock } from '#support/env.js'
-import { matches, rejects } from '#support/match.js'
-import { type Registration, joinCluster, registerAndList } from './join-cluster.js'
-import { membersPrefix, parseSize, sizeKey } from './member-list.js'
-import type { DiscoveryService, DiscoveryEntry } from './service.js'
+import { memberId } from '../../base/index.ts'
+import { seededRandom } from '#support/base.ts'
+import { recordingLogger } from '#support/server.ts'
+import { HandClock } from '#support/env.ts'
+import { matches, rejects } from '#support/match.ts'
+import { type Registration, joinCluster, registerAndList } from './join-cluster.ts'
+import { membersPrefix, parseSize, sizeKey } from './member-list.ts'
+import type { DiscoveryService, DiscoveryEntry } from './service.ts'
 
 /** Discovery service in memory. Its watchers see writes until they are cut off. */
 class MemoryRegistry implements DiscoveryService {

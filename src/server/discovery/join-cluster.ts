@@ -2,12 +2,12 @@
 // server/etcdserver/api/v3discovery/discovery.go: each one registers its peer URLs and waits until as many members have
 // registered as the cluster is to have.
 
-import { formatMs } from '../../base/index.js'
-import type { MemberId } from '../../base/index.js'
-import { parseCluster } from '../config/index.js'
-import { type Clock, type LogFields, type Logger, sleep } from '../../env/index.js'
-import { RegisteredMembers, memberKey, membersPrefix, parseSize, sizeKey } from './member-list.js'
-import type { DiscoveryService, DiscoveryEntry } from './service.js'
+import { formatMs } from '../../base/index.ts'
+import type { MemberId } from '../../base/index.ts'
+import { parseCluster } from '../config/index.ts'
+import { type Clock, type LogFields, type Logger, sleep } from '../../env/index.ts'
+import { RegisteredMembers, memberKey, membersPrefix, parseSize, sizeKey } from './member-list.ts'
+import type { DiscoveryService, DiscoveryEntry } from './service.ts'
 
 export interface Registration {
   /** Identifies the new cluster. */

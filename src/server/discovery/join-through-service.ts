@@ -1,18 +1,18 @@
 // Opens the discovery service that the flags configure and joins a new cluster through it.
 
 import { posix } from 'node:path'
-import { errorText } from '../../base/index.js'
-import { GrpcLink, type TlsHandshake, parseEndpoint } from '../../client/index.js'
-import { splitHostPort } from '../config/index.js'
-import type { Clock, LogFields, Logger } from '../../env/index.js'
+import { errorText } from '../../base/index.ts'
+import { GrpcLink, type TlsHandshake, parseEndpoint } from '../../client/index.ts'
+import { splitHostPort } from '../config/index.ts'
+import type { Clock, LogFields, Logger } from '../../env/index.ts'
 import {
   type DiscoveryParts,
   type Registration,
   type DiscoveryListing,
   joinCluster,
   registerAndList,
-} from './join-cluster.js'
-import { RemoteDiscoveryService } from './service.js'
+} from './join-cluster.ts'
+import { RemoteDiscoveryService } from './service.ts'
 
 type HostCredentials = (host: string) => TlsHandshake
 

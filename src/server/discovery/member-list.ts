@@ -4,8 +4,8 @@
 //   /_etcd/registry/<token>/members/<member id>   name=url,name=url of a member, written by itself
 
 import { posix } from 'node:path'
-import { type MemberId, hexId } from '../../base/index.js'
-import type { DiscoveryEntry } from './service.js'
+import { type MemberId, hexId } from '../../base/index.ts'
+import type { DiscoveryEntry } from './service.ts'
 
 const ROOT = '/_etcd/registry'
 

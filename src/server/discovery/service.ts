@@ -1,9 +1,9 @@
 // Reads and writes the keys of the cluster that serves as discovery service, through the member that responds first.
 
-import { EMPTY_BYTES, errorText, prefixEndBytes } from '../../base/index.js'
-import { Endpoints, type Link, hasCode, connectFailuresOf } from '../../client/index.js'
-import type { Clock } from '../../env/index.js'
-import { etcdserverpb, messageOf, mvccpb } from '../../proto/index.js'
+import { EMPTY_BYTES, errorText, prefixEndBytes } from '../../base/index.ts'
+import { Endpoints, type Link, hasCode, connectFailuresOf } from '../../client/index.ts'
+import type { Clock } from '../../env/index.ts'
+import { etcdserverpb, messageOf, mvccpb } from '../../proto/index.ts'
 
 /** Entry with spaces trimmed from key and value. */
 export interface DiscoveryEntry {

@@ -1,9 +1,9 @@
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { parseListenUrl } from '../config/index.js'
-import type { Resolver, ServiceRecord } from '../../env/index.js'
-import { recordingLogger } from '#support/server.js'
-import { clusterFromSrv } from './srv-cluster.js'
+import { matches } from '#support/match.ts'
+import { parseListenUrl } from '../config/index.ts'
+import type { Resolver, ServiceRecord } from '../../env/index.ts'
+import { recordingLogger } from '#support/server.ts'
+import { clusterFromSrv } from './srv-cluster.ts'
 
 type Zone = Readonly<Record<string, readonly (string | ServiceRecord)[]>>
 

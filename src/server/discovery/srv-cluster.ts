@@ -1,8 +1,8 @@
 // Finds the members of a new cluster by SRV records, like etcd's client/pkg/srv/srv.go.
 
-import { errorText } from '../../base/index.js'
-import { type ListenUrl, canonicalHost, isIp, joinHostPort, urlTexts } from '../config/index.js'
-import type { Logger, Resolver } from '../../env/index.js'
+import { errorText } from '../../base/index.ts'
+import { type ListenUrl, canonicalHost, isIp, joinHostPort, urlTexts } from '../config/index.ts'
+import type { Logger, Resolver } from '../../env/index.ts'
 
 export interface SrvQuery {
   readonly domain: string

@@ -1,10 +1,10 @@
 // Reports the setting of automatic compaction at /quorate/journal, and warns when its lack fills the quota.
 
-import { type MemberProblem, bytesText, memberProblem } from '../../api/status/index.js'
-import { formatMs, keyOf } from '../../base/index.js'
-import type { Store } from '../../core/mvcc/index.js'
-import type { ServerConfig } from '../config/index.js'
-import { COMPACTOR_KEY } from '../memory/index-limit.js'
+import { type MemberProblem, bytesText, memberProblem } from '../../api/status/index.ts'
+import { formatMs, keyOf } from '../../base/index.ts'
+import type { Store } from '../../core/mvcc/index.ts'
+import type { ServerConfig } from '../config/index.ts'
+import { COMPACTOR_KEY } from '../memory/index-limit.ts'
 
 /** History below this share of the quota is not the reason why a store is full. */
 const HISTORY_RATIO_MIN = 0.1

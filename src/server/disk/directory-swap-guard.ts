@@ -5,8 +5,8 @@
 // Open files need no check: they have moved with their directory. The member does not exit at once after a swap,
 // because a supervisor would restart it on a directory that is half restored.
 
-import type { FileSystem, Logger } from '../../env/index.js'
-import type { Directories, TrackedDirectory } from '../../host/index.js'
+import type { FileSystem, Logger } from '../../env/index.ts'
+import type { Directories, TrackedDirectory } from '../../host/index.ts'
 
 export class DirectorySwapGuard {
   readonly #directories: Pick<Directories, 'hold'>

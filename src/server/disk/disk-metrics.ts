@@ -1,10 +1,10 @@
 // Metrics of the disk space that a member's files use, by kind, and of the free space. A timer gathers them in the
 // background, so a scrape of /metrics never waits for the disk.
 
-import { FILE_USES, type FileUse, classifyMemberPath } from '../../storage/index.js'
-import type { ServerConfig } from '../config/index.js'
-import type { ServerEnvironment } from '../environment.js'
-import type { DiskSpace } from './disk-space.js'
+import { FILE_USES, type FileUse, classifyMemberPath } from '../../storage/index.ts'
+import type { ServerConfig } from '../config/index.ts'
+import type { ServerEnvironment } from '../environment.ts'
+import type { DiskSpace } from './disk-space.ts'
 
 const GATHER_MS = 5000
 /** An idle member scans its files only once in this many periods. Old WAL segments and other files may still change. */

@@ -1,9 +1,9 @@
 // Tracks the free space on the disks of the data directory and the WAL. If a write finds a disk full, it shrinks that
 // disk's reserve file and retries (disk.ts). Some sizes are in "units": 1/32 of the disk, and at most 64 MiB.
 
-import { NoRoomForCopy, snapDirIn } from '../../storage/index.js'
-import { EMPTY_BYTES, SerialQueue, errorCode, errorText } from '../../base/index.js'
-import { type ServerConfig, humanBytes } from '../config/index.js'
+import { NoRoomForCopy, snapDirIn } from '../../storage/index.ts'
+import { EMPTY_BYTES, SerialQueue, errorCode, errorText } from '../../base/index.ts'
+import { type ServerConfig, humanBytes } from '../config/index.ts'
 import {
   type Backend,
   type BackendRow,
@@ -20,12 +20,12 @@ import {
   isOverQuota,
   neededFilesOf,
   diskBytesAvailableFor,
-} from '../../env/index.js'
-import type { Directories } from '../../host/index.js'
-import type { MeasuredDiskSpace, DiskShortage } from '../../member/index.js'
-import { Disk, type DiskSpaceParts } from './disk.js'
-import { DirectorySwapGuard } from './directory-swap-guard.js'
-import { FileWriteLimiter } from './file-write-limiter.js'
+} from '../../env/index.ts'
+import type { Directories } from '../../host/index.ts'
+import type { MeasuredDiskSpace, DiskShortage } from '../../member/index.ts'
+import { Disk, type DiskSpaceParts } from './disk.ts'
+import { DirectorySwapGuard } from './directory-swap-guard.ts'
+import { FileWriteLimiter } from './file-write-limiter.ts'
 
 /** Disk space to allow for one new directory entry. */
 const NAME_BYTES = 16 * 1024

@@ -1,10 +1,10 @@
 import { readFileSync, statSync } from 'node:fs'
 import { deflateSync } from 'node:zlib'
 import t, { type Test } from 'tap'
-import { silentLogger } from '../../env/index.js'
-import { nodeFileSystem, nodeDirectories, unsyncedFileSystem } from '../../host/index.js'
-import { diskUse } from './disk-metrics.js'
-import { Disk } from './disk.js'
+import { silentLogger } from '../../env/index.ts'
+import { nodeFileSystem, nodeDirectories, unsyncedFileSystem } from '../../host/index.ts'
+import { diskUse } from './disk-metrics.ts'
+import { Disk } from './disk.ts'
 
 const MIB = 2 ** 20
 const GIB = 2 ** 30

@@ -8,7 +8,7 @@
 // space counts as zero. The member then keeps trying to grow the reserve, to find out when there is space again.
 
 import { dirname } from 'node:path'
-import { SerialQueue } from '../../base/index.js'
+import { SerialQueue } from '../../base/index.ts'
 import {
   type Clock,
   DISK_USES,
@@ -24,8 +24,8 @@ import {
   diskBytesAvailableFor,
   sleep,
   maintenanceReserveBytes,
-} from '../../env/index.js'
-import type { Directories } from '../../host/index.js'
+} from '../../env/index.ts'
+import type { Directories } from '../../host/index.ts'
 
 const KIB = 1024
 const MIB = 1024 * KIB

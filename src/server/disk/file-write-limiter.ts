@@ -6,7 +6,7 @@
 //
 // Rejected: a larger pool. Its size is fixed before the package's code runs, and its threads count against `TasksMax`.
 
-import type { FileHandle, FileSystem } from '../../env/index.js'
+import type { FileHandle, FileSystem } from '../../env/index.ts'
 
 const SLOTS = 3
 /** Limit for files other than the WAL. It leaves one slot to the WAL, which may be on another, healthy disk. */

@@ -1,10 +1,10 @@
 import t from 'tap'
-import { temporaryDirectory } from '#support/host.js'
-import { matches } from '#support/match.js'
-import { silentLogger } from '../../env/index.js'
-import { nodeFileSystem } from '../../host/index.js'
-import { DiskSpace } from './disk-space.js'
-import { lowDiskProblems } from './low-disks.js'
+import { temporaryDirectory } from '#support/host.ts'
+import { matches } from '#support/match.ts'
+import { silentLogger } from '../../env/index.ts'
+import { nodeFileSystem } from '../../host/index.ts'
+import { DiskSpace } from './disk-space.ts'
+import { lowDiskProblems } from './low-disks.ts'
 
 t.test('names a disk that fills while it still takes data, until it has space again', async (t) => {
   const memberDir = temporaryDirectory(t)

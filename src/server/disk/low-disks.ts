@@ -1,7 +1,7 @@
 // Reports the problem `disk-low` for each disk that is nearly full, before writes are refused.
 
-import { type MemberProblem, bytesText, memberProblem } from '../../api/status/index.js'
-import type { DiskSpace } from './disk-space.js'
+import { type MemberProblem, bytesText, memberProblem } from '../../api/status/index.ts'
+import type { DiskSpace } from './disk-space.ts'
 
 export const lowDiskProblems = (space: DiskSpace | undefined): MemberProblem[] =>
   (space?.disks ?? [])

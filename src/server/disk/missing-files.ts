@@ -5,8 +5,8 @@
 // each check remembers a position near the end of the file that is not all zeros, and the next check reads it again.
 
 import { basename, dirname } from 'node:path'
-import { type MemberProblem, memberProblem } from '../../api/status/index.js'
-import { errorCode } from '../../base/index.js'
+import { type MemberProblem, memberProblem } from '../../api/status/index.ts'
+import { errorCode } from '../../base/index.ts'
 import {
   type FileOwner,
   type LabelledMetrics,
@@ -14,12 +14,12 @@ import {
   STORE_DIRECTORIES,
   type Timer,
   neededFilesOf,
-} from '../../env/index.js'
-import type { TrackedDirectory } from '../../host/index.js'
-import { KEYRING_FILES, databaseIn, hasWal, snapDirIn } from '../../storage/index.js'
-import type { ServerConfig } from '../config/index.js'
-import type { ServerEnvironment } from '../environment.js'
-import type { DiskSpace } from './disk-space.js'
+} from '../../env/index.ts'
+import type { TrackedDirectory } from '../../host/index.ts'
+import { KEYRING_FILES, databaseIn, hasWal, snapDirIn } from '../../storage/index.ts'
+import type { ServerConfig } from '../config/index.ts'
+import type { ServerEnvironment } from '../environment.ts'
+import type { DiskSpace } from './disk-space.ts'
 
 const ROUND_MS = 10_000
 const PIECE_BYTES = 32

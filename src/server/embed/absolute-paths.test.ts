@@ -1,7 +1,7 @@
 import { resolve, sep } from 'node:path'
 import t from 'tap'
-import { FLAG_GROUPS, optionName, urlTexts } from '../config/index.js'
-import { embeddedConfig } from './options.js'
+import { FLAG_GROUPS, optionName, urlTexts } from '../config/index.ts'
+import { embeddedConfig } from './options.ts'
 
 t.test('every path of a configuration is absolute', async (t) => {
   const names = FLAG_GROUPS.flatMap(({ flags }) => Object.keys(flags)).filter(

@@ -1,7 +1,7 @@
 // Makes the paths in a configuration absolute, because the embedding program may change its working directory later.
 
 import { isAbsolute, resolve, sep } from 'node:path'
-import type { ServerConfig } from '../config/index.js'
+import type { ServerConfig } from '../config/index.ts'
 
 const TLS_FILES = ['certFile', 'keyFile', 'clientCertFile', 'clientKeyFile', 'trustedCaFile', 'crlFile'] as const
 const DIRECTORIES = ['dataDir', 'memberDir', 'walDir', 'snapDir'] as const

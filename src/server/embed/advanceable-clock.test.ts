@@ -1,7 +1,7 @@
 import t from 'tap'
-import { HandClock } from '#support/env.js'
-import { systemClock } from '../../host/index.js'
-import { AdvanceableClock } from './advanceable-clock.js'
+import { HandClock } from '#support/env.ts'
+import { systemClock } from '../../host/index.ts'
+import { AdvanceableClock } from './advanceable-clock.ts'
 
 t.test('timers that become due fire in order and once, and the others move closer', async (t) => {
   const clock = new AdvanceableClock(new HandClock({ turns: 'process' }))

@@ -1,6 +1,6 @@
 // System clock that a test can advance, so that leases expire and elections start without waiting.
 
-import type { Clock, Timer } from '../../env/index.js'
+import type { Clock, Timer } from '../../env/index.ts'
 
 /** `advance` begins with up to `STEPS` small steps, of half a heartbeat interval each. That covers a slow election. */
 const STEP_MS = 50

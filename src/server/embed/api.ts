@@ -1,8 +1,8 @@
 // Types for programs that embed etcd. They are separate from the implementation, so that they can be read and shipped
 // alone.
 
-import type { EtcdClient } from '../../client/api.js'
-import type { FlagOptions } from './flag-options.js'
+import type { EtcdClient } from '../../client/api.ts'
+import type { FlagOptions } from './flag-options.ts'
 
 /** A line that the program `etcd` would write to its log. */
 export interface LogLine {

@@ -1,16 +1,16 @@
 // `startCluster`: several members in this process. Tests can cut their links, and stop and start them.
 
-import { sleep } from '../../env/index.js'
-import { systemClock } from '../../host/index.js'
-import { MemoryLogs, MemoryStores } from '../../storage/index.js'
-import type { ClusterMember, ClusterOptions, EtcdCluster } from './api.js'
-import { startUnlessAborted } from './abort.js'
-import { EmbeddedMember } from './embedded-member.js'
-import { InProcessNetwork } from './in-process-network.js'
-import { AdvanceableClock } from './advanceable-clock.js'
-import { IN_MEMORY_DATA_DIR, embeddedConfig } from './options.js'
-import { createControls } from './controls.js'
-import { SlowDisk } from './slow-disk.js'
+import { sleep } from '../../env/index.ts'
+import { systemClock } from '../../host/index.ts'
+import { MemoryLogs, MemoryStores } from '../../storage/index.ts'
+import type { ClusterMember, ClusterOptions, EtcdCluster } from './api.ts'
+import { startUnlessAborted } from './abort.ts'
+import { EmbeddedMember } from './embedded-member.ts'
+import { InProcessNetwork } from './in-process-network.ts'
+import { AdvanceableClock } from './advanceable-clock.ts'
+import { IN_MEMORY_DATA_DIR, embeddedConfig } from './options.ts'
+import { createControls } from './controls.ts'
+import { SlowDisk } from './slow-disk.ts'
 
 const LEADER_POLL_MS = 5
 

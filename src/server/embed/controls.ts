@@ -1,15 +1,15 @@
 // Controls that embedded servers and clusters share: client, clock, faults and fixtures.
 
-import { LinkedClient, ServerChannel } from '../../client/index.js'
-import { sleep } from '../../env/index.js'
-import { stayAwake, systemClock } from '../../host/index.js'
-import type { Embedded } from './api.js'
-import type { EmbeddedMember } from './embedded-member.js'
-import { dump, load } from './fixtures.js'
-import { LocalLink } from './local-link.js'
-import type { AdvanceableClock } from './advanceable-clock.js'
-import { reset, setNoSpace } from './reset.js'
-import type { SlowDisk } from './slow-disk.js'
+import { LinkedClient, ServerChannel } from '../../client/index.ts'
+import { sleep } from '../../env/index.ts'
+import { stayAwake, systemClock } from '../../host/index.ts'
+import type { Embedded } from './api.ts'
+import type { EmbeddedMember } from './embedded-member.ts'
+import { dump, load } from './fixtures.ts'
+import { LocalLink } from './local-link.ts'
+import type { AdvanceableClock } from './advanceable-clock.ts'
+import { reset, setNoSpace } from './reset.ts'
+import type { SlowDisk } from './slow-disk.ts'
 
 /** Default timeout of a call, as for clients that connect by URL. */
 const TIMEOUT_MS = 10_000

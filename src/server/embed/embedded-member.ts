@@ -1,9 +1,9 @@
 // A member in this process, which can be stopped or killed and started again with its data.
 
-import type { MemberId } from '../../base/index.js'
-import type { LocalChannel } from '../../api/invoker/index.js'
-import { type ServerConfig, parseListenUrl, urlTexts } from '../config/index.js'
-import { type BusyPoll, type Clock, type LogFields, type Logger, pause } from '../../env/index.js'
+import type { MemberId } from '../../base/index.ts'
+import type { LocalChannel } from '../../api/invoker/index.ts'
+import { type ServerConfig, parseListenUrl, urlTexts } from '../config/index.ts'
+import { type BusyPoll, type Clock, type LogFields, type Logger, pause } from '../../env/index.ts'
 import {
   goArch,
   goOs,
@@ -18,8 +18,8 @@ import {
   systemRandom,
   systemResolver,
   unsyncedFileSystem,
-} from '../../host/index.js'
-import { MetricsRegistry } from '../../telemetry/metrics/index.js'
+} from '../../host/index.ts'
+import { MetricsRegistry } from '../../telemetry/metrics/index.ts'
 import {
   MemoryBudget,
   NEEDS_DATA_DIR,
@@ -29,10 +29,10 @@ import {
   ServerRunner,
   type StateStorage,
   isDataLost,
-} from '../index.js'
-import type { EtcdOptions } from './api.js'
-import { loggerTo } from './log.js'
-import { WatchStreams } from './watch-streams.js'
+} from '../index.ts'
+import type { EtcdOptions } from './api.ts'
+import { loggerTo } from './log.ts'
+import { WatchStreams } from './watch-streams.ts'
 
 const OPEN_FILES_DEFAULT = 1024
 /** Default share of the process's memory for its members. The rest belongs to the embedding program. */

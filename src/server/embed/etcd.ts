@@ -1,16 +1,16 @@
 // `startEtcd`: a complete etcd server in this process.
 
-import type { TestHooks } from '../../client/api.js'
-import { EtcdError, withoutListenerLimit, testHookRegistrar, withCombinedSignal } from '../../client/index.js'
-import { systemClock } from '../../host/index.js'
-import { MemoryLogs, MemoryStores } from '../../storage/index.js'
-import type { EtcdOptions, StartedEtcd } from './api.js'
-import { startUnlessAborted } from './abort.js'
-import { EmbeddedMember } from './embedded-member.js'
-import { AdvanceableClock } from './advanceable-clock.js'
-import { IN_MEMORY_DATA_DIR, embeddedConfig } from './options.js'
-import { createControls } from './controls.js'
-import { SlowDisk } from './slow-disk.js'
+import type { TestHooks } from '../../client/api.ts'
+import { EtcdError, withoutListenerLimit, testHookRegistrar, withCombinedSignal } from '../../client/index.ts'
+import { systemClock } from '../../host/index.ts'
+import { MemoryLogs, MemoryStores } from '../../storage/index.ts'
+import type { EtcdOptions, StartedEtcd } from './api.ts'
+import { startUnlessAborted } from './abort.ts'
+import { EmbeddedMember } from './embedded-member.ts'
+import { AdvanceableClock } from './advanceable-clock.ts'
+import { IN_MEMORY_DATA_DIR, embeddedConfig } from './options.ts'
+import { createControls } from './controls.ts'
+import { SlowDisk } from './slow-disk.ts'
 
 /**
  * Resolves when clients are served; a member that joins by itself waits for its promotion. Does not touch the process

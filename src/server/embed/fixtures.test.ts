@@ -1,7 +1,7 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import type { EtcdClient } from '../../client/index.js'
-import { dump, load } from './fixtures.js'
+import { seededRandom } from '#support/base.ts'
+import type { EtcdClient } from '../../client/index.ts'
+import { dump, load } from './fixtures.ts'
 
 t.test('restores all keys and values from their text forms, through JSON too', async (t) => {
   const { below } = seededRandom()

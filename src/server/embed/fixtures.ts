@@ -1,9 +1,9 @@
 // Loads and dumps keys and values as an object of strings, binary ones included.
 
 import { isUtf8 } from 'node:buffer'
-import { bufferOf } from '../../base/index.js'
-import type { EtcdClient } from '../../client/index.js'
-import type { Fixture } from './api.js'
+import { bufferOf } from '../../base/index.ts'
+import type { EtcdClient } from '../../client/index.ts'
+import type { Fixture } from './api.ts'
 
 const BASE64 = 'base64:'
 const PUTS_IN_FLIGHT = 500

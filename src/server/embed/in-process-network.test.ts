@@ -1,11 +1,11 @@
 // Snapshots between the members of one process.
 
 import t from 'tap'
-import { memberId } from '../../base/index.js'
-import type { PeerReceiver } from '../../env/index.js'
-import { quickClock } from '#support/env.js'
-import { messageOf, raftpb } from '../../proto/index.js'
-import { InProcessNetwork } from './in-process-network.js'
+import { memberId } from '../../base/index.ts'
+import type { PeerReceiver } from '../../env/index.ts'
+import { quickClock } from '#support/env.ts'
+import { messageOf, raftpb } from '../../proto/index.ts'
+import { InProcessNetwork } from './in-process-network.ts'
 
 const [FROM, TO] = [memberId(1n), memberId(2n)]
 

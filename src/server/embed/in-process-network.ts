@@ -1,6 +1,6 @@
 // Links between the members of one process. Messages are delivered in the next turn, unless a test has cut the link.
 
-import type { MemberId } from '../../base/index.js'
+import type { MemberId } from '../../base/index.ts'
 import {
   type Clock,
   MEMBER,
@@ -10,10 +10,10 @@ import {
   type QueryMethod,
   type Service,
   type UnaryCall,
-} from '../../env/index.js'
-import type { quoratepeer, raftpb } from '../../proto/index.js'
-import type { ProcessPeers } from '../index.js'
-import type { PeerNetworkOptions, RaftNetwork } from '../../net/index.js'
+} from '../../env/index.ts'
+import type { quoratepeer, raftpb } from '../../proto/index.ts'
+import type { ProcessPeers } from '../index.ts'
+import type { PeerNetworkOptions, RaftNetwork } from '../../net/index.ts'
 
 type OnTraced = PeerNetworkOptions['onTraced']
 

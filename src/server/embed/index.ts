@@ -1,3 +1,3 @@
-export * from './api.js'
-export { startCluster } from './cluster.js'
-export { startEtcd, testEtcd } from './etcd.js'
+export * from './api.ts'
+export { startCluster } from './cluster.ts'
+export { startEtcd, testEtcd } from './etcd.ts'

@@ -2,8 +2,8 @@
 //
 // The embedding program has all permissions, even with authentication enabled: its calls count as the member's own.
 
-import type { LocalChannel, LocalCallOptions } from '../../api/invoker/index.js'
-import { CallFailed } from '../../api/invoker/index.js'
+import type { LocalChannel, LocalCallOptions } from '../../api/invoker/index.ts'
+import { CallFailed } from '../../api/invoker/index.ts'
 import {
   type Link,
   type LinkOptions,
@@ -11,8 +11,8 @@ import {
   NotSent,
   type ServiceName,
   etcdErrorFromCode,
-} from '../../client/index.js'
-import { MEMBER } from '../../env/index.js'
+} from '../../client/index.ts'
+import { MEMBER } from '../../env/index.ts'
 
 export class LocalLink implements Link {
   readonly endpoint = 'this process'

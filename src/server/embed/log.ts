@@ -1,9 +1,9 @@
 // Passes the log of an embedded member to the option `logger`, from the level of `logLevel` on.
 
-import { withoutSecrets } from '../../base/index.js'
-import { type LogFields, type Logger, silentLogger } from '../../env/index.js'
-import type { ServerConfig } from '../config/index.js'
-import type { EtcdOptions } from './api.js'
+import { withoutSecrets } from '../../base/index.ts'
+import { type LogFields, type Logger, silentLogger } from '../../env/index.ts'
+import type { ServerConfig } from '../config/index.ts'
+import type { EtcdOptions } from './api.ts'
 
 type Level = ServerConfig['logging']['level']
 

@@ -1,6 +1,6 @@
 // Builds the configuration of an embedded member from its options, with the same checks as for flags.
 
-import { withoutSecrets } from '../../base/index.js'
+import { withoutSecrets } from '../../base/index.ts'
 import {
   type ConfigOutcome,
   type RunOutcome,
@@ -9,12 +9,12 @@ import {
   optionsToArguments,
   loadConfig,
   optionName,
-} from '../config/index.js'
-import { goArch, goOs } from '../../host/index.js'
-import { withAbsolutePaths } from './absolute-paths.js'
-import { type EtcdOptions, OptionRefused } from './api.js'
-import type { FlagOptions } from './flag-options.js'
-import { isLogged } from './log.js'
+} from '../config/index.ts'
+import { goArch, goOs } from '../../host/index.ts'
+import { withAbsolutePaths } from './absolute-paths.ts'
+import { type EtcdOptions, OptionRefused } from './api.ts'
+import type { FlagOptions } from './flag-options.ts'
+import { isLogged } from './log.ts'
 
 export const IN_MEMORY_DATA_DIR = ':memory:'
 const PORT_MAX = 65_535

@@ -1,8 +1,8 @@
 // Removes all data by a few writes, without restarting the server.
 
-import type { MemberId } from '../../base/index.js'
-import { EtcdError, type LinkedClient } from '../../client/index.js'
-import { etcdserverpb } from '../../proto/index.js'
+import type { MemberId } from '../../base/index.ts'
+import { EtcdError, type LinkedClient } from '../../client/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
 
 export async function reset(client: LinkedClient): Promise<void> {
   await Promise.all([resetAuth(client), revokeAll(client), client.cluster.disarm()])

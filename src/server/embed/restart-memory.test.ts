@@ -1,12 +1,12 @@
 import t from 'tap'
-import type { RecoveredLog } from '../../env/index.js'
-import { systemClock } from '../../host/index.js'
-import { MemoryLogs, MemoryStores } from '../../storage/index.js'
-import { EmbeddedMember } from './embedded-member.js'
-import { AdvanceableClock } from './advanceable-clock.js'
-import { embeddedConfig } from './options.js'
-import { createControls } from './controls.js'
-import { SlowDisk } from './slow-disk.js'
+import type { RecoveredLog } from '../../env/index.ts'
+import { systemClock } from '../../host/index.ts'
+import { MemoryLogs, MemoryStores } from '../../storage/index.ts'
+import { EmbeddedMember } from './embedded-member.ts'
+import { AdvanceableClock } from './advanceable-clock.ts'
+import { embeddedConfig } from './options.ts'
+import { createControls } from './controls.ts'
+import { SlowDisk } from './slow-disk.ts'
 
 void t.test('the log that a start replays stays short over restarts, and is released', async (t) => {
   const clock = new AdvanceableClock(systemClock)

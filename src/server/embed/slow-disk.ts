@@ -1,7 +1,7 @@
 // In-memory disk that tells how long its delayed writes still take.
 
-import type { Clock } from '../../env/index.js'
-import { MemoryDisk } from '../../storage/index.js'
+import type { Clock } from '../../env/index.ts'
+import { MemoryDisk } from '../../storage/index.ts'
 
 export class SlowDisk extends MemoryDisk {
   readonly #clock: Clock

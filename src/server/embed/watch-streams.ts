@@ -1,6 +1,6 @@
 // Open watch streams of a member, which a test can break as a lost connection does.
 
-import { type CallGate, Code, type GatedStream, type Status } from '../../env/index.js'
+import { type CallGate, Code, type GatedStream, type Status } from '../../env/index.ts'
 
 const WATCH = 'etcdserverpb.Watch'
 const LOST: Status = { code: Code.unavailable, message: 'transport is closing' }

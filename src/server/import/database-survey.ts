@@ -1,10 +1,10 @@
 // Describes etcd's database in a data directory, and its relation to the log and to a store beside it. Changes nothing.
 
-import type { AppliedPoint } from '../../core/apply/index.js'
-import { type Index, NO_INDEX } from '../../base/index.js'
-import type { FileSystem, RecoveredLog } from '../../env/index.js'
-import { isSamePoint } from '../../member/index.js'
-import { KeyValueView } from '../../proto/index.js'
+import type { AppliedPoint } from '../../core/apply/index.ts'
+import { type Index, NO_INDEX } from '../../base/index.ts'
+import type { FileSystem, RecoveredLog } from '../../env/index.ts'
+import { isSamePoint } from '../../member/index.ts'
+import { KeyValueView } from '../../proto/index.ts'
 import {
   BboltCorrupt,
   BboltReader,
@@ -14,9 +14,9 @@ import {
   listSnapFiles,
   receivedDatabaseIn,
   withSource,
-} from '../../storage/index.js'
-import type { EtcdDirectory } from './original.js'
-import { type DatabasePoint, hasEntry, chooseStoreOrDatabase } from './two-states.js'
+} from '../../storage/index.ts'
+import type { EtcdDirectory } from './original.ts'
+import { type DatabasePoint, hasEntry, chooseStoreOrDatabase } from './two-states.ts'
 
 export type DatabaseSurvey =
   | { readonly kind: 'missing' }

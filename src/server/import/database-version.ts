@@ -1,9 +1,9 @@
 // Determines the oldest version of etcd that can start with a database. etcd refuses a cluster version above its own,
 // and from 3.6 on also such a storage version. Versions are `major.minor.0`.
 
-import { EMPTY_BYTES, isLowerVersion } from '../../base/index.js'
-import type { Bucket, RowSource } from '../../env/index.js'
-import type { EtcdDatabase } from '../../storage/index.js'
+import { EMPTY_BYTES, isLowerVersion } from '../../base/index.ts'
+import type { Bucket, RowSource } from '../../env/index.ts'
+import type { EtcdDatabase } from '../../storage/index.ts'
 
 /** Older versions of etcd ignore the storage version. */
 const FIRST_WITH_STORAGE_VERSION = '3.6.0'

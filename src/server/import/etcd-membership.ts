@@ -8,11 +8,11 @@
 // Raft's configuration decides who votes, not a member's record. Before 3.5.31 and 3.6.12, `member update` clears
 // `isLearner` in the record of a learner. Counting that member as a voter would change the quorum.
 
-import { Membership, RowBuffer, confStateOf, decideConfigChange, replayMembership } from '../../core/apply/index.js'
-import { type Index, type MemberId, hexId } from '../../base/index.js'
-import { type LogConfState, type LogEntry, type Logger, type RecoveredLog, silentLogger } from '../../env/index.js'
-import { raftpb } from '../../proto/index.js'
-import { type EtcdDatabase, decodeV2Store } from '../../storage/index.js'
+import { Membership, RowBuffer, confStateOf, decideConfigChange, replayMembership } from '../../core/apply/index.ts'
+import { type Index, type MemberId, hexId } from '../../base/index.ts'
+import { type LogConfState, type LogEntry, type Logger, type RecoveredLog, silentLogger } from '../../env/index.ts'
+import { raftpb } from '../../proto/index.ts'
+import { type EtcdDatabase, decodeV2Store } from '../../storage/index.ts'
 
 const { ConfChangeAddNode, ConfChangeAddLearnerNode, ConfChangeUpdateNode } = raftpb.ConfChangeType
 

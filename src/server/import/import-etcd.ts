@@ -12,8 +12,8 @@
 // If the directory already has an older store, the new one is built beside it, and etcd's files are not copied. The
 // import then takes effect at the moment when the new store is completed.
 
-import type { AppliedPoint } from '../../core/apply/index.js'
-import { type Index, NO_INDEX, NO_TERM, isLowerVersion } from '../../base/index.js'
+import type { AppliedPoint } from '../../core/apply/index.ts'
+import { type Index, NO_INDEX, NO_TERM, isLowerVersion } from '../../base/index.ts'
 import type {
   BackendDirectories,
   Clock,
@@ -22,8 +22,8 @@ import type {
   Logger,
   RecoveredLog,
   StoreDirectory,
-} from '../../env/index.js'
-import { type IndexBuilder, type OpenStore, buildStore, completeStore, receivedPointOf } from '../../member/index.js'
+} from '../../env/index.ts'
+import { type IndexBuilder, type OpenStore, buildStore, completeStore, receivedPointOf } from '../../member/index.ts'
 import {
   EtcdDatabase,
   databaseIn,
@@ -32,13 +32,13 @@ import {
   readWal,
   receivedDatabaseIn,
   withSource,
-} from '../../storage/index.js'
-import { readDatabasePoint } from './database-survey.js'
-import { membershipAt } from './etcd-membership.js'
-import { type EtcdDirectory, OriginalEtcdFiles } from './original.js'
-import { ImportRefused } from './refused.js'
-import { storeRows } from './store-rows.js'
-import { saveVersionMark, versionToHold } from './version-mark.js'
+} from '../../storage/index.ts'
+import { readDatabasePoint } from './database-survey.ts'
+import { membershipAt } from './etcd-membership.ts'
+import { type EtcdDirectory, OriginalEtcdFiles } from './original.ts'
+import { ImportRefused } from './refused.ts'
+import { storeRows } from './store-rows.ts'
+import { saveVersionMark, versionToHold } from './version-mark.ts'
 
 export interface ImportParts {
   readonly fs: FileSystem

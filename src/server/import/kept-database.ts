@@ -10,8 +10,8 @@
 //
 // Rejected: a refresh for each snapshot. A large store would be written without a pause.
 
-import type { AppliedPoint, Membership } from '../../core/apply/index.js'
-import { type Index, NO_INDEX, SerialQueue, formatMs, versionAbove } from '../../base/index.js'
+import type { AppliedPoint, Membership } from '../../core/apply/index.ts'
+import { type Index, NO_INDEX, SerialQueue, formatMs, versionAbove } from '../../base/index.ts'
 import {
   type Backend,
   type Clock,
@@ -23,14 +23,14 @@ import {
   type Timer,
   sleep,
   schedulerOf,
-} from '../../env/index.js'
+} from '../../env/index.ts'
 import {
   type Member,
   type OpenedMemberLog,
   appliedIndexOf,
   asCompletedStore,
   writeDatabaseForEtcd,
-} from '../../member/index.js'
+} from '../../member/index.ts'
 import {
   BboltCorrupt,
   EtcdDatabase,
@@ -40,10 +40,10 @@ import {
   receivedDatabaseIn,
   receivedDatabaseName,
   withSource,
-} from '../../storage/index.js'
-import { versionOfFile, versionOfRows } from './database-version.js'
-import { type DatabaseState, EtcdReadableLog } from './kept-log.js'
-import { RefreshSchedule } from './refresh-schedule.js'
+} from '../../storage/index.ts'
+import { versionOfFile, versionOfRows } from './database-version.ts'
+import { type DatabaseState, EtcdReadableLog } from './kept-log.ts'
+import { RefreshSchedule } from './refresh-schedule.ts'
 
 /** Time for which the file is written without a pause, while the member runs. */
 const WORK_MS = 0.5

@@ -16,8 +16,8 @@
 //   snapshot at 200           170    170      200          170
 //   file removed              -      200      -            200
 
-import { type Index, NO_INDEX, index as toIndex } from '../../base/index.js'
-import type { LogEntry, LogHardState, LogSnapshot, LogStorage, RecoveredLog } from '../../env/index.js'
+import { type Index, NO_INDEX, index as toIndex } from '../../base/index.ts'
+import type { LogEntry, LogHardState, LogSnapshot, LogStorage, RecoveredLog } from '../../env/index.ts'
 
 /** Approximate size of an entry's WAL record without its data. */
 const RECORD_BYTES = 40

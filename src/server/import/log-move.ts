@@ -10,10 +10,10 @@
 //
 // A start without `--wal-dir` works after a crash at any step.
 
-import type { FileSystem, Logger } from '../../env/index.js'
-import { hasWal, isBrokenSegment, isSegment, movedLogName, removeOwnFiles, walDirIn } from '../../storage/index.js'
-import type { EtcdDirectory } from './original.js'
-import { ImportRefused } from './refused.js'
+import type { FileSystem, Logger } from '../../env/index.ts'
+import { hasWal, isBrokenSegment, isSegment, movedLogName, removeOwnFiles, walDirIn } from '../../storage/index.ts'
+import type { EtcdDirectory } from './original.ts'
+import { ImportRefused } from './refused.ts'
 
 /** Name of an empty file that marks `WAL_DIR/moving` as an unfinished move. Releases up to 0.7.0 write none. */
 const MARK = 'unfinished-log'

@@ -9,7 +9,7 @@
 // The import takes effect when `db` appears in etcd.tmp. After a crash before that, the next start imports again. After
 // a later crash, it finishes the remaining steps.
 
-import { type FileSystem, moveFile } from '../../env/index.js'
+import { type FileSystem, moveFile } from '../../env/index.ts'
 import {
   ETCD_ORIGINALS_TMP_DIR,
   databaseIn,
@@ -20,7 +20,7 @@ import {
   etcdOriginalsDirName,
   snapDirIn,
   walDirIn,
-} from '../../storage/index.js'
+} from '../../storage/index.ts'
 
 /** Directories of a member's data. */
 export interface EtcdDirectory {

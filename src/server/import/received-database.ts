@@ -1,14 +1,14 @@
 // The database file of a snapshot that an etcd member sends. It arrives under a temporary name, and is read when it is
 // whole.
 
-import { type Membership, confStateJson, confStateOf } from '../../core/apply/index.js'
-import { BatchedWriter, type MemberId } from '../../base/index.js'
-import type { BackendView, FileHandle, FileSystem, LogConfState } from '../../env/index.js'
-import { type IncomingDatabaseFile, SnapshotUnusable } from '../../member/index.js'
-import type { raftpb } from '../../proto/index.js'
-import { ARRIVING_DATABASE, EtcdDatabase, MalformedRecord, fileSource } from '../../storage/index.js'
-import { type MembershipOptions, membershipAt } from './etcd-membership.js'
-import { storeRows } from './store-rows.js'
+import { type Membership, confStateJson, confStateOf } from '../../core/apply/index.ts'
+import { BatchedWriter, type MemberId } from '../../base/index.ts'
+import type { BackendView, FileHandle, FileSystem, LogConfState } from '../../env/index.ts'
+import { type IncomingDatabaseFile, SnapshotUnusable } from '../../member/index.ts'
+import type { raftpb } from '../../proto/index.ts'
+import { ARRIVING_DATABASE, EtcdDatabase, MalformedRecord, fileSource } from '../../storage/index.ts'
+import { type MembershipOptions, membershipAt } from './etcd-membership.ts'
+import { storeRows } from './store-rows.ts'
 
 export class ReceivedDatabase implements IncomingDatabaseFile {
   readonly #fs: FileSystem

@@ -7,16 +7,16 @@
 // The next step of the start completes the store, because the log begins with its snapshot. After a crash before the
 // last rename there is no log: the member is as empty as before, and its next bootstrap or join discards the store.
 
-import { Membership, RowBuffer } from '../../core/apply/index.js'
-import type { Clock, LogProvider } from '../../env/index.js'
+import { Membership, RowBuffer } from '../../core/apply/index.ts'
+import type { Clock, LogProvider } from '../../env/index.ts'
 import {
   type FirstStart,
   buildStore,
   createRestoredLog,
   initialMembers,
   positionAfterBootstrap,
-} from '../../member/index.js'
-import { computeClusterId } from '../../proto/index.js'
+} from '../../member/index.ts'
+import { computeClusterId } from '../../proto/index.ts'
 import {
   BboltCorrupt,
   EtcdDatabase,
@@ -27,11 +27,11 @@ import {
   openSnapshot,
   computeDatabaseOrigin,
   withSource,
-} from '../../storage/index.js'
-import { type ImportParts, logProgress } from './import-etcd.js'
-import type { EtcdDirectory } from './original.js'
-import { storeRows } from './store-rows.js'
-import type { Origin } from '../../base/index.js'
+} from '../../storage/index.ts'
+import { type ImportParts, logProgress } from './import-etcd.ts'
+import type { EtcdDirectory } from './original.ts'
+import { storeRows } from './store-rows.ts'
+import type { Origin } from '../../base/index.ts'
 
 const LOG_PART = 'restore.part'
 

@@ -1,17 +1,17 @@
 // Converts a database of etcd to the rows of a store. Most buckets are the same; revisions are packed
 // (docs/internals/storage.md), the membership is passed in, and `meta` has the position where the log continues.
 
-import { type AppliedPoint, type Membership, confStateOf } from '../../core/apply/index.js'
-import type { BackendSlice, BackendView, Bucket } from '../../env/index.js'
-import { RevisionRowPacker } from '../../core/mvcc/index.js'
-import { encodeDowngradeJson } from '../../proto/index.js'
+import { type AppliedPoint, type Membership, confStateOf } from '../../core/apply/index.ts'
+import type { BackendSlice, BackendView, Bucket } from '../../env/index.ts'
+import { RevisionRowPacker } from '../../core/mvcc/index.ts'
+import { encodeDowngradeJson } from '../../proto/index.ts'
 import {
   type EtcdDatabase,
   encodeMemberRow,
   encodeMetaRows,
   encodeRemovedRow,
   encodeRevisionKey,
-} from '../../storage/index.js'
+} from '../../storage/index.ts'
 
 /**
  * `scan` yields all rows of a bucket, one page of the database at a time, or throws BboltCorrupt. `onRevision` is

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { type Index, type Term, index, term } from '../../base/index.js'
-import { type LogPart, chooseStoreOrDatabase } from './two-states.js'
+import { type Index, type Term, index, term } from '../../base/index.ts'
+import { type LogPart, chooseStoreOrDatabase } from './two-states.ts'
 
 const point = (at: number, itsTerm: number): { index: Index; term: Term } => ({ index: index(at), term: term(itsTerm) })
 

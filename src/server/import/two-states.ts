@@ -6,9 +6,9 @@
 // continues that state (log matching, Raft paper, section 5.3). The state with more entries wins. One that the log does
 // not continue is from another use of the directory, and only the operator knows which is meant.
 
-import type { AppliedPoint } from '../../core/apply/index.js'
-import { type Index, NO_INDEX, type Term } from '../../base/index.js'
-import type { LogEntry, LogSnapshot } from '../../env/index.js'
+import type { AppliedPoint } from '../../core/apply/index.ts'
+import { type Index, NO_INDEX, type Term } from '../../base/index.ts'
+import type { LogEntry, LogSnapshot } from '../../env/index.ts'
 
 export interface LogPart {
   readonly snapshot: Pick<LogSnapshot, 'index' | 'term'> | undefined

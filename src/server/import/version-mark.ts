@@ -1,12 +1,12 @@
 // After an import, the cluster version stays at that of the replaced etcd, so that the operator can still roll back
 // (member/cluster/held-version.ts). This file finds that version, and stores it in the data directory.
 
-import { Membership, RowBuffer, replayMembership } from '../../core/apply/index.js'
-import { type Index, isLowerVersion } from '../../base/index.js'
-import { type FileSystem, type RecoveredLog, silentLogger } from '../../env/index.js'
-import type { HeldVersionStorage } from '../../member/index.js'
-import { raftpb } from '../../proto/index.js'
-import { HELD_VERSION_FILE, writeTextAtomically } from '../../storage/index.js'
+import { Membership, RowBuffer, replayMembership } from '../../core/apply/index.ts'
+import { type Index, isLowerVersion } from '../../base/index.ts'
+import { type FileSystem, type RecoveredLog, silentLogger } from '../../env/index.ts'
+import type { HeldVersionStorage } from '../../member/index.ts'
+import { raftpb } from '../../proto/index.ts'
+import { HELD_VERSION_FILE, writeTextAtomically } from '../../storage/index.ts'
 
 /**
  * Oldest supported etcd. A lower cluster version only means that not all members of a new cluster have reported yet.

@@ -1,12 +1,12 @@
 // Limits clients' requests per second, with a token bucket for each rule and client that holds one second's worth. A
 // rule identifies a client by the fields that it names, such as user or address, across all connections to this member.
 
-import { TokenBucket, TextMap, type IpNetwork, networkContains } from '../../base/index.js'
-import type { CallLimiter, Clock } from '../../env/index.js'
-import { etcdserverpb, methodKindOf, allTxnOperations } from '../../proto/index.js'
-import { type ClientName, clientNameOf } from '../../telemetry/activity/index.js'
-import { Limit } from './limit.js'
-import { type ClientRule, REQUEST_RATE } from './rules.js'
+import { TokenBucket, TextMap, type IpNetwork, networkContains } from '../../base/index.ts'
+import type { CallLimiter, Clock } from '../../env/index.ts'
+import { etcdserverpb, methodKindOf, allTxnOperations } from '../../proto/index.ts'
+import { type ClientName, clientNameOf } from '../../telemetry/activity/index.ts'
+import { Limit } from './limit.ts'
+import { type ClientRule, REQUEST_RATE } from './rules.ts'
 
 /** Maximum of token buckets for one rule. Further clients share one bucket until those of idle clients are dropped. */
 export const CLIENTS_MAX = 4096

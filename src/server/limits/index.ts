@@ -1,1 +1,1 @@
-export { Limits } from './limits.js'
+export { Limits } from './limits.ts'

@@ -5,8 +5,8 @@
 // status and the finalizers, and only then deletes the key. Other objects change on the way, such as the status of a
 // Job whose pod ends. Where a value cannot be read, as when it is encrypted, only the key tells what a write is for.
 
-import { type Key, TokenBucket } from '../../base/index.js'
-import { parseCompressionFrame, hasKubernetesMagic, readMetadata } from '../../kubernetes/index.js'
+import { type Key, TokenBucket } from '../../base/index.ts'
+import { parseCompressionFrame, hasKubernetesMagic, readMetadata } from '../../kubernetes/index.ts'
 
 export interface KubernetesWritePurpose {
   /** Number of thirds of the allowance beyond the hard limit (prefix-allowance.ts) that the write may use. */

@@ -1,5 +1,5 @@
-import { Code, type Status } from '../../env/index.js'
-import type { LimitLevels } from './rules.js'
+import { Code, type Status } from '../../env/index.ts'
+import type { LimitLevels } from './rules.ts'
 
 /** A limit counts as reached for this long after a refusal, since a client may back off. */
 export const REACHED_MS = 60_000

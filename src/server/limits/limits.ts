@@ -1,16 +1,16 @@
 // Enforces --quorate-limits-file. Reloads the file, and reports exceeded limits in the log, the metrics and the event
 // history. The reports name the rule instead of its prefix, because they must not reveal keys.
 
-import { type MemberProblem, bytesText, memberProblem } from '../../api/status/index.js'
-import { type ParseResult, equalBytes, errorText, parseFailure, parseSuccess } from '../../base/index.js'
-import type { Steps } from '../../core/mvcc/index.js'
-import type { CallLimiter, Clock, EventHistory, FileSystem, Logger, Status, Timer } from '../../env/index.js'
-import { type etcdserverpb, messageOf, quoratepb } from '../../proto/index.js'
-import type { MetricsRegistry } from '../../telemetry/metrics/index.js'
-import { ClientLimits } from './client-limits.js'
-import type { Limit } from './limit.js'
-import { type Authorize, type MeteredStore, PrefixLimits } from './prefix-limits.js'
-import { type Rules, parseRules } from './rules.js'
+import { type MemberProblem, bytesText, memberProblem } from '../../api/status/index.ts'
+import { type ParseResult, equalBytes, errorText, parseFailure, parseSuccess } from '../../base/index.ts'
+import type { Steps } from '../../core/mvcc/index.ts'
+import type { CallLimiter, Clock, EventHistory, FileSystem, Logger, Status, Timer } from '../../env/index.ts'
+import { type etcdserverpb, messageOf, quoratepb } from '../../proto/index.ts'
+import type { MetricsRegistry } from '../../telemetry/metrics/index.ts'
+import { ClientLimits } from './client-limits.ts'
+import type { Limit } from './limit.ts'
+import { type Authorize, type MeteredStore, PrefixLimits } from './prefix-limits.ts'
+import { type Rules, parseRules } from './rules.ts'
 
 export const CHECK_EVERY_MS = 1000
 /** Size limit of the file. It is small because parsing blocks the event loop. */

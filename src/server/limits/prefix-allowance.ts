@@ -11,7 +11,7 @@
 // The allowance counts the growth that this member has granted. A fixed ceiling above the limit would not work, because
 // operators often set a limit far below what a flood has already written.
 
-import { type Key, TextMap } from '../../base/index.js'
+import { type Key, TextMap } from '../../base/index.ts'
 
 /** Size of each third of the allowance, as a fraction of the hard limit. `ALLOWANCE_SHARE_MIN` is its minimum. */
 const SHARE_OF_LIMIT = 0.02

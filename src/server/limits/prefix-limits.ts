@@ -1,15 +1,15 @@
 // Limits the live keys, the bytes and the writes per second below key prefixes. A write is checked before it is
 // proposed, against the applied state, so other writes that are still in flight are not counted.
 
-import { type Key, TextMap, keyOf } from '../../base/index.js'
-import type { PrefixMeter, Steps, Store } from '../../core/mvcc/index.js'
-import type { Clock, Status } from '../../env/index.js'
-import { type etcdserverpb, keyValueBytes, leaseBytesOf, allTxnOperations } from '../../proto/index.js'
-import { KubernetesWrites } from './kubernetes-writes.js'
-import { Limit } from './limit.js'
-import { PrefixAllowance } from './prefix-allowance.js'
-import { type PrefixRule, WRITE_RATE } from './rules.js'
-import { WriteRate } from './write-rate.js'
+import { type Key, TextMap, keyOf } from '../../base/index.ts'
+import type { PrefixMeter, Steps, Store } from '../../core/mvcc/index.ts'
+import type { Clock, Status } from '../../env/index.ts'
+import { type etcdserverpb, keyValueBytes, leaseBytesOf, allTxnOperations } from '../../proto/index.ts'
+import { KubernetesWrites } from './kubernetes-writes.ts'
+import { Limit } from './limit.ts'
+import { PrefixAllowance } from './prefix-allowance.ts'
+import { type PrefixRule, WRITE_RATE } from './rules.ts'
+import { WriteRate } from './write-rate.ts'
 
 export type MeteredStore = Pick<Store, 'revision' | 'meterPrefixes' | 'meterOf' | 'stateOf'>
 

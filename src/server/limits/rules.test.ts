@@ -1,7 +1,7 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { matches } from '#support/match.js'
-import { CLIENT_RULES_MAX, parseRules } from './rules.js'
+import { seededRandom } from '#support/base.ts'
+import { matches } from '#support/match.ts'
+import { CLIENT_RULES_MAX, parseRules } from './rules.ts'
 
 const FILE = `# limits
 events:

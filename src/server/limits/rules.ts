@@ -15,9 +15,9 @@ import {
   parseNetwork,
   parseSuccess,
   quote,
-} from '../../base/index.js'
-import { CLIENT_TEXT_MAX, type ClientName } from '../../telemetry/activity/index.js'
-import { parseSize, parseYaml } from '../config/index.js'
+} from '../../base/index.ts'
+import { CLIENT_TEXT_MAX, type ClientName } from '../../telemetry/activity/index.ts'
+import { parseSize, parseYaml } from '../config/index.ts'
 
 /** Maximum number of rules for clients, because every call is compared with each of them. */
 export const CLIENT_RULES_MAX = 64

@@ -4,10 +4,10 @@
 // for each key. Writes whose purpose is uncertain also need a token from an extra bucket, so a flood of them is limited
 // too.
 
-import { TokenBucket, TextMap } from '../../base/index.js'
+import { TokenBucket, TextMap } from '../../base/index.ts'
 
-import type { Key } from '../../base/index.js'
-import type { KubernetesWritePurpose } from './kubernetes-writes.js'
+import type { Key } from '../../base/index.ts'
+import type { KubernetesWritePurpose } from './kubernetes-writes.ts'
 
 /** Writes per key and second that may exceed the rate limit. It is also the minimum rate of the extra token buckets. */
 export const KEY_WRITES_MAX = 10

@@ -1,9 +1,9 @@
 import t from 'tap'
-import { NO_LEASE } from '../../base/index.js'
-import { type ProcessMemory, silentLogger } from '../../env/index.js'
-import { MemoryBackend, commit, key, openStore } from '#support/core/mvcc.js'
-import { MemoryBudget } from './memory-budget.js'
-import { BudgetedIndexBuilder } from './budgeted-index-builder.js'
+import { NO_LEASE } from '../../base/index.ts'
+import { type ProcessMemory, silentLogger } from '../../env/index.ts'
+import { MemoryBackend, commit, key, openStore } from '#support/core/mvcc.ts'
+import { MemoryBudget } from './memory-budget.ts'
+import { BudgetedIndexBuilder } from './budgeted-index-builder.ts'
 
 const MIB = 2 ** 20
 const KEYS = 400

@@ -1,9 +1,9 @@
 // Builds the key index within the memory budget, at a start and from a received snapshot. If it cannot fit, the build
 // fails with an error that says how much memory is needed, before the kernel or V8 kills the process.
 
-import type { Key } from '../../base/index.js'
-import type { Backend, Logger } from '../../env/index.js'
-import type { IndexBuilder } from '../../member/index.js'
+import type { Key } from '../../base/index.ts'
+import type { Backend, Logger } from '../../env/index.ts'
+import type { IndexBuilder } from '../../member/index.ts'
 import {
   type IndexSize,
   type LeaseCounts,
@@ -11,9 +11,9 @@ import {
   RowMemory,
   indexSize,
   hintsOf,
-} from '../../core/mvcc/index.js'
-import { type MemoryBudget, NODE_BYTES, mib } from './memory-budget.js'
-import { StartFailed } from '../start-failed.js'
+} from '../../core/mvcc/index.ts'
+import { type MemoryBudget, NODE_BYTES, mib } from './memory-budget.ts'
+import { StartFailed } from '../start-failed.ts'
 
 /** Memory of a process whose buffers are empty, and the part of it in V8's heap. */
 const IDLE: IndexSize = { bytes: NODE_BYTES, heapBytes: 16 * 1024 * 1024 }

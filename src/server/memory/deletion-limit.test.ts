@@ -1,12 +1,12 @@
 import t from 'tap'
-import { runStepsToEnd } from '../../core/mvcc/index.js'
-import { Code, MEMBER } from '../../env/index.js'
-import { errors, etcdserverpb as pb } from '../../proto/index.js'
-import { DeletionLimit } from './deletion-limit.js'
-import { MemoryBackend, key, openStore, value } from '#support/core/mvcc.js'
-import { matches } from '#support/match.js'
-import { NO_LEASE } from '../../base/index.js'
-import { bytes, make } from '#support/server.js'
+import { runStepsToEnd } from '../../core/mvcc/index.ts'
+import { Code, MEMBER } from '../../env/index.ts'
+import { errors, etcdserverpb as pb } from '../../proto/index.ts'
+import { DeletionLimit } from './deletion-limit.ts'
+import { MemoryBackend, key, openStore, value } from '#support/core/mvcc.ts'
+import { matches } from '#support/match.ts'
+import { NO_LEASE } from '../../base/index.ts'
+import { bytes, make } from '#support/server.ts'
 
 const nameOf = (i: number): string => `k${String(i).padStart(4, '0')}`
 const upTo = (end: number): pb.DeleteRangeRequest =>

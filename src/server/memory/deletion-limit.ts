@@ -8,11 +8,11 @@
 // On the disk, the reserve file normally has space for the tombstones of all keys. It may lack that if the disk filled
 // under an earlier release, or if another program filled it before the reserve was written.
 
-import { keyOf } from '../../base/index.js'
-import { type Steps, type Store, rangeEnd } from '../../core/mvcc/index.js'
-import { type Caller, Code, type DiskSizes, type Status, diskBytesAvailableFor } from '../../env/index.js'
-import { type etcdserverpb, allTxnOperations } from '../../proto/index.js'
-import type { MemoryBudget } from './memory-budget.js'
+import { keyOf } from '../../base/index.ts'
+import { type Steps, type Store, rangeEnd } from '../../core/mvcc/index.ts'
+import { type Caller, Code, type DiskSizes, type Status, diskBytesAvailableFor } from '../../env/index.ts'
+import { type etcdserverpb, allTxnOperations } from '../../proto/index.ts'
+import type { MemoryBudget } from './memory-budget.ts'
 
 /** Keys that one request may always delete, so that an operator can make room. */
 const DELETABLE_MIN = 100

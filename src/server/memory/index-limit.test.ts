@@ -1,11 +1,11 @@
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { Code, type Status } from '../../env/index.js'
-import { MetricsRegistry } from '../../telemetry/metrics/index.js'
-import { runStepsToEnd } from '../../core/mvcc/index.js'
-import { etcdserverpb as pb } from '../../proto/index.js'
-import { IndexLimit } from './index-limit.js'
-import { bytes, make, recordingLogger } from '#support/server.js'
+import { matches } from '#support/match.ts'
+import { Code, type Status } from '../../env/index.ts'
+import { MetricsRegistry } from '../../telemetry/metrics/index.ts'
+import { runStepsToEnd } from '../../core/mvcc/index.ts'
+import { etcdserverpb as pb } from '../../proto/index.ts'
+import { IndexLimit } from './index-limit.ts'
+import { bytes, make, recordingLogger } from '#support/server.ts'
 
 const MIB = 2 ** 20
 const putOf = (key: string): pb.PutRequest => make(pb.PutRequest, { key: bytes(key) })

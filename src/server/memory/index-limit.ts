@@ -4,12 +4,12 @@
 //
 // Deletions and compactions always pass: in the index, a deleted key is no larger than a live one.
 
-import { type MemberProblem, memberProblem } from '../../api/status/index.js'
-import { type Key, keyOf } from '../../base/index.js'
-import { Code, type LabelledMetrics, type Logger, type Status } from '../../env/index.js'
-import type { IndexSize, Steps } from '../../core/mvcc/index.js'
-import { type etcdserverpb, allTxnOperations } from '../../proto/index.js'
-import { type MemoryBudget, mib } from './memory-budget.js'
+import { type MemberProblem, memberProblem } from '../../api/status/index.ts'
+import { type Key, keyOf } from '../../base/index.ts'
+import { Code, type LabelledMetrics, type Logger, type Status } from '../../env/index.ts'
+import type { IndexSize, Steps } from '../../core/mvcc/index.ts'
+import { type etcdserverpb, allTxnOperations } from '../../proto/index.ts'
+import { type MemoryBudget, mib } from './memory-budget.ts'
 
 export const INDEX_CHECK_MS = 200
 

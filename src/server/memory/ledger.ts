@@ -12,7 +12,7 @@
 //
 // Rejected: fixed shares that add up to the limit. Most are idle at any time, and the key index would lose over half.
 
-import type { MemoryAllowance } from '../../env/index.js'
+import type { MemoryAllowance } from '../../env/index.ts'
 
 /** Priority of an account. The more harm a lack of memory does, the higher the rank. */
 export const AccountRank = {

@@ -1,12 +1,12 @@
 import { Socket } from 'node:net'
 import t from 'tap'
-import { runStepsToEnd } from '../../core/mvcc/index.js'
-import type { ProcessMemory } from '../../env/index.js'
-import { IdleConnections } from '../../net/index.js'
-import { MetricsRegistry } from '../../telemetry/metrics/index.js'
-import { type BudgetConfig, MemoryBudget } from './memory-budget.js'
-import { seededRandom, seedsToRun } from '#support/base.js'
-import { containing, matches } from '#support/match.js'
+import { runStepsToEnd } from '../../core/mvcc/index.ts'
+import type { ProcessMemory } from '../../env/index.ts'
+import { IdleConnections } from '../../net/index.ts'
+import { MetricsRegistry } from '../../telemetry/metrics/index.ts'
+import { type BudgetConfig, MemoryBudget } from './memory-budget.ts'
+import { seededRandom, seedsToRun } from '#support/base.ts'
+import { containing, matches } from '#support/match.ts'
 
 const MIB = 2 ** 20
 const budgetOf = (config: Partial<BudgetConfig>, process: Partial<ProcessMemory> = {}): MemoryBudget =>

@@ -6,12 +6,12 @@
 // holder's guaranteed minimum (floor) and its maximum (ceiling) follow from its share. The ceilings add up to more than
 // the limit, since few holders are full at once; the ledger decides who gets the memory.
 
-import { MEMORY_BYTES_MIN, type ServerConfig } from '../config/index.js'
-import type { IndexSize, Steps } from '../../core/mvcc/index.js'
-import { GARBAGE_PART, type ProcessMemory } from '../../env/index.js'
-import type { IdleConnections } from '../../net/index.js'
-import type { MetricsRegistry } from '../../telemetry/metrics/index.js'
-import { type MemoryAccount, MemoryLedger, AccountRank } from './ledger.js'
+import { MEMORY_BYTES_MIN, type ServerConfig } from '../config/index.ts'
+import type { IndexSize, Steps } from '../../core/mvcc/index.ts'
+import { GARBAGE_PART, type ProcessMemory } from '../../env/index.ts'
+import type { IdleConnections } from '../../net/index.ts'
+import type { MetricsRegistry } from '../../telemetry/metrics/index.ts'
+import { type MemoryAccount, MemoryLedger, AccountRank } from './ledger.ts'
 
 const MIB = 1024 * 1024
 /** Bytes that etcd adds to max-request-bytes, for the gRPC receive limit and for splitting watch responses. */

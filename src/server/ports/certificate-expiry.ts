@@ -2,10 +2,10 @@
 // `quorate status`, and in the log of a start.
 
 import type { X509Certificate } from 'node:crypto'
-import type { Logger } from '../../env/index.js'
-import type { RevocationFile } from '../../net/index.js'
-import type { MetricsRegistry } from '../../telemetry/metrics/index.js'
-import { certificatesIn, certificateValidityProblem } from '../../trust/index.js'
+import type { Logger } from '../../env/index.ts'
+import type { RevocationFile } from '../../net/index.ts'
+import type { MetricsRegistry } from '../../telemetry/metrics/index.ts'
+import { certificatesIn, certificateValidityProblem } from '../../trust/index.ts'
 
 export interface CertificateExpiryInfo {
   readonly file: string

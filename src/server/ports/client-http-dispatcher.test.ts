@@ -2,10 +2,10 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { type AddressInfo, type Socket, connect } from 'node:net'
 import t, { type Test } from 'tap'
-import { until } from '#support/base.js'
-import { HandClock } from '#support/env.js'
-import { lacks } from '#support/host/platform.js'
-import { ClientHttpDispatcher, HELD_MAX, PAUSED_REQUEST_MS_MAX } from './client-http-dispatcher.js'
+import { until } from '#support/base.ts'
+import { HandClock } from '#support/env.ts'
+import { lacks } from '#support/host/platform.ts'
+import { ClientHttpDispatcher, HELD_MAX, PAUSED_REQUEST_MS_MAX } from './client-http-dispatcher.ts'
 
 const skip = lacks.fetch
 

@@ -3,9 +3,9 @@
 // after a timeout, but not after an error.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { type HttpHandler, send, failRequest } from '../../api/http/index.js'
-import { type Clock, Code, type Status } from '../../env/index.js'
-import { errors } from '../../proto/index.js'
+import { type HttpHandler, send, failRequest } from '../../api/http/index.ts'
+import { type Clock, Code, type Status } from '../../env/index.ts'
+import { errors } from '../../proto/index.ts'
 
 /** Maximum of waiting requests. Beyond it the oldest is refused, since its client may have disconnected unnoticed. */
 export const HELD_MAX = 1024
@@ -79,7 +79,7 @@ export class ClientHttpDispatcher {
 
 /** Responds with 503, and an error in the format of the JSON gateway, whose code is loaded on demand. */
 const refuse = ({ headers }: IncomingMessage, response: ServerResponse, status: Status): Promise<void> =>
-  import('../../api/json/index.js')
+  import('../../api/json/index.ts')
     .then(
       ({ errorFormFor, failureJson }) => {
         const body = failureJson(status, errorFormFor(headers['user-agent']))

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { connectionsMaxOf } from './connections-max.js'
+import { connectionsMaxOf } from './connections-max.ts'
 
 const GIB = 2 ** 30
 

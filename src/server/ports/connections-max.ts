@@ -1,6 +1,6 @@
 // Limits the number of client connections by the process's limit of open files.
 
-import { valueFilesMaxOf } from '../../storage/index.js'
+import { valueFilesMaxOf } from '../../storage/index.ts'
 
 /** File descriptors that are set aside for the WAL, LevelDB and the peer port. */
 const RESERVED_FILES = 150

@@ -1,9 +1,9 @@
 import t from 'tap'
-import { startingHealth } from './endpoints.js'
-import { StartReport } from '../start-report.js'
-import { recordingLogger } from '#support/server.js'
-import { HandClock } from '#support/env.js'
-import { rejects } from '#support/match.js'
+import { startingHealth } from './endpoints.ts'
+import { StartReport } from '../start-report.ts'
+import { recordingLogger } from '#support/server.ts'
+import { HandClock } from '#support/env.ts'
+import { rejects } from '#support/match.ts'
 
 t.test('a start is alive while it makes progress', async (t) => {
   const clock = new HandClock()

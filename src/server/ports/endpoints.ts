@@ -1,9 +1,9 @@
 // Connects the HTTP endpoints to the running server.
 
-import { formatMs, hexId } from '../../base/index.js'
-import { SERVER_VERSION, type ServerConfig, urlTexts } from '../config/index.js'
-import { type Clock, type Logger, MEMBER, type Status } from '../../env/index.js'
-import { memoryUsage, openFileLimit } from '../../host/index.js'
+import { formatMs, hexId } from '../../base/index.ts'
+import { SERVER_VERSION, type ServerConfig, urlTexts } from '../config/index.ts'
+import { type Clock, type Logger, MEMBER, type Status } from '../../env/index.ts'
+import { memoryUsage, openFileLimit } from '../../host/index.ts'
 import {
   type AccessOptions,
   type ClientHttpDeps,
@@ -12,12 +12,12 @@ import {
   type PeerHttpDeps,
   type HttpPathHandler,
   type VersionSource,
-} from '../../api/http/index.js'
-import { type ChartHistory } from '../../telemetry/metrics/index.js'
-import type { Member } from '../../member/index.js'
-import { closeResponse, errors, etcdserverpb } from '../../proto/index.js'
-import type { ServerEnvironment } from '../environment.js'
-import { alarmName } from './gauges.js'
+} from '../../api/http/index.ts'
+import { type ChartHistory } from '../../telemetry/metrics/index.ts'
+import type { Member } from '../../member/index.ts'
+import { closeResponse, errors, etcdserverpb } from '../../proto/index.ts'
+import type { ServerEnvironment } from '../environment.ts'
+import { alarmName } from './gauges.ts'
 
 /** Key that health checks read; it need not exist. */
 const HEALTH_KEY = Buffer.from('health')

@@ -1,10 +1,10 @@
 // Metrics whose values are read from the running member at each scrape.
 
-import { hexId, memberId } from '../../base/index.js'
-import { SERVER_VERSION, type ServerConfig } from '../config/index.js'
-import { addServerInfoMetrics, type MetricsRegistry } from '../../telemetry/metrics/index.js'
-import type { Member } from '../../member/index.js'
-import { etcdserverpb } from '../../proto/index.js'
+import { hexId, memberId } from '../../base/index.ts'
+import { SERVER_VERSION, type ServerConfig } from '../config/index.ts'
+import { addServerInfoMetrics, type MetricsRegistry } from '../../telemetry/metrics/index.ts'
+import type { Member } from '../../member/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
 
 export function addServerGauges(metrics: MetricsRegistry, config: ServerConfig, member: Member): void {
   const { store } = member.state

@@ -4,9 +4,9 @@
 // A certificate that the file has never trusted is no problem: each member may have a CA of its own, and list only
 // those of the others.
 
-import { type MemberProblem, memberProblem } from '../../api/status/index.js'
-import type { Logger } from '../../env/index.js'
-import { TrustedCas, certificatesIn } from '../../trust/index.js'
+import { type MemberProblem, memberProblem } from '../../api/status/index.ts'
+import type { Logger } from '../../env/index.ts'
+import { TrustedCas, certificatesIn } from '../../trust/index.ts'
 
 export const PEER_TRUST_CHECK_MS = 1000
 

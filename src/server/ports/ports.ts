@@ -1,10 +1,10 @@
 // Binds the ports of a server. That happens first, so that a port in use fails the start before the data directory has
 // changed. Connections wait until a later stage serves them.
 
-import { Invoker } from '../../api/invoker/index.js'
-import { type ListenUrl, type ServerConfig, parseListenUrl } from '../config/index.js'
-import { createEdge } from '../../env/index.js'
-import { errors } from '../../proto/index.js'
+import { Invoker } from '../../api/invoker/index.ts'
+import { type ListenUrl, type ServerConfig, parseListenUrl } from '../config/index.ts'
+import { createEdge } from '../../env/index.ts'
+import { errors } from '../../proto/index.ts'
 import {
   type GrpcServerOptions,
   IdleConnections,
@@ -15,17 +15,17 @@ import {
   createGrpcServer,
   listenSpecs,
   withOpenConnections,
-} from '../../net/index.js'
-import type { CertificateExpiry } from './certificate-expiry.js'
-import { refusalCounter } from '../client-room.js'
-import { ClientHttpDispatcher } from './client-http-dispatcher.js'
-import { connectionsMaxOf } from './connections-max.js'
-import type { ServerEnvironment } from '../environment.js'
-import { GRPC_OVERHEAD_BYTES } from '../memory/memory-budget.js'
-import { PEER_TRUST_CHECK_MS, type PeerTrust } from './peer-trust.js'
-import type { Resources } from '../resources.js'
-import type { StartReport } from '../start-report.js'
-import { openClientTls, openPeerTls } from './tls.js'
+} from '../../net/index.ts'
+import type { CertificateExpiry } from './certificate-expiry.ts'
+import { refusalCounter } from '../client-room.ts'
+import { ClientHttpDispatcher } from './client-http-dispatcher.ts'
+import { connectionsMaxOf } from './connections-max.ts'
+import type { ServerEnvironment } from '../environment.ts'
+import { GRPC_OVERHEAD_BYTES } from '../memory/memory-budget.ts'
+import { PEER_TRUST_CHECK_MS, type PeerTrust } from './peer-trust.ts'
+import type { Resources } from '../resources.ts'
+import type { StartReport } from '../start-report.ts'
+import { openClientTls, openPeerTls } from './tls.ts'
 
 /** Assumed size of a store without a quota. */
 const UNLIMITED_STORE_BYTES = 64 * 2 ** 30

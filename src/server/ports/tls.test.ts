@@ -1,14 +1,14 @@
 import { generateKeyPairSync } from 'node:crypto'
 import { existsSync, writeFileSync } from 'node:fs'
 import t from 'tap'
-import { CIPHER_SUITES, loadConfig, type ServerConfig } from '../config/index.js'
-import { opensslCiphers } from '../../net/index.js'
-import { CertificateLab } from '#support/net/tls/certificates.js'
-import { startFailure } from '../start-failed.js'
-import { recordingLogger } from '#support/server.js'
-import { HandClock } from '#support/env.js'
-import { matches } from '#support/match.js'
-import { openClientTls, openPeerTls } from './tls.js'
+import { CIPHER_SUITES, loadConfig, type ServerConfig } from '../config/index.ts'
+import { opensslCiphers } from '../../net/index.ts'
+import { CertificateLab } from '#support/net/tls/certificates.ts'
+import { startFailure } from '../start-failed.ts'
+import { recordingLogger } from '#support/server.ts'
+import { HandClock } from '#support/env.ts'
+import { matches } from '#support/match.ts'
+import { openClientTls, openPeerTls } from './tls.ts'
 
 const lab = new CertificateLab()
 t.teardown(() => lab.close())

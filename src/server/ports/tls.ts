@@ -1,7 +1,7 @@
 // Sets up TLS of the ports from the flags: selects the files, checks them, and logs them.
 
 import { join } from 'node:path'
-import { HTTP2_SUITES, type ListenUrl, type ServerConfig, type TlsFiles, isTls } from '../config/index.js'
+import { HTTP2_SUITES, type ListenUrl, type ServerConfig, type TlsFiles, isTls } from '../config/index.ts'
 import {
   type PeerDialTls,
   type TlsMaterial,
@@ -14,11 +14,11 @@ import {
   cipherSuitesMatchKey,
   systemNameLookup,
   tlsFiles,
-} from '../../net/index.js'
-import { type CertificateExpiry, warnOfInvalidCertificates } from './certificate-expiry.js'
-import { PeerTrust } from './peer-trust.js'
-import type { ServerEnvironment } from '../environment.js'
-import { StartFailed } from '../start-failed.js'
+} from '../../net/index.ts'
+import { type CertificateExpiry, warnOfInvalidCertificates } from './certificate-expiry.ts'
+import { PeerTrust } from './peer-trust.ts'
+import type { ServerEnvironment } from '../environment.ts'
+import { StartFailed } from '../start-failed.ts'
 
 type TlsParts = Pick<ServerEnvironment, 'clock' | 'logger'> & { readonly expiry?: CertificateExpiry }
 

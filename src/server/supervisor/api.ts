@@ -1,8 +1,8 @@
 // Types of `startMember`. They are separate from the implementation, so that they can be read and shipped alone.
 
-import type { EtcdClient } from '../../client/api.js'
-import type { LogLine } from '../embed/api.js'
-import type { FlagOptions } from '../embed/flag-options.js'
+import type { EtcdClient } from '../../client/api.ts'
+import type { LogLine } from '../embed/api.ts'
+import type { FlagOptions } from '../embed/flag-options.ts'
 
 /** Flags that the caller cannot set, because `startMember` derives them from its other options. */
 type DerivedFlag =

@@ -1,6 +1,6 @@
 import { X509Certificate } from 'node:crypto'
 import t from 'tap'
-import { type Certificates, deriveCertificates } from './certificates.js'
+import { type Certificates, deriveCertificates } from './certificates.ts'
 
 const [OLD, NEW] = ['o'.repeat(32), 'n'.repeat(32)]
 const casOf = ({ ca }: Certificates) =>

@@ -5,8 +5,8 @@
 
 import { type KeyObject, createECDH, createHash, createPrivateKey, createPublicKey } from 'node:crypto'
 import { X509Certificate, generateKeyPairSync, hkdfSync } from 'node:crypto'
-import { decodePem } from '../../base/index.js'
-import { type CertificateProfile, issueCertificate } from '../../net/index.js'
+import { decodePem } from '../../base/index.ts'
+import { type CertificateProfile, issueCertificate } from '../../net/index.ts'
 
 /** Instances of different releases must derive the same CA, so these never change. */
 const DERIVATION = { hash: 'sha256', salt: 'quorate', info: 'startMember CA key, P-256' }

@@ -1,6 +1,6 @@
 import t from 'tap'
-import type { LogLine } from '../embed/api.js'
-import { logReports } from './client-reports.js'
+import type { LogLine } from '../embed/api.ts'
+import { logReports } from './client-reports.ts'
 
 t.test('logs reports at their level, and no events about connections', async (t) => {
   const lines: LogLine[] = []

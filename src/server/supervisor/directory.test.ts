@@ -1,11 +1,11 @@
 import { chmodSync, cpSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { forSeeds, seedsToRun } from '#support/base.js'
-import { temporaryDirectory } from '#support/host.js'
-import { areUsable, deriveCertificates } from './certificates.js'
-import { MemberDirectory } from './directory.js'
-import type { MemberSetup } from './messages.js'
+import { forSeeds, seedsToRun } from '#support/base.ts'
+import { temporaryDirectory } from '#support/host.ts'
+import { areUsable, deriveCertificates } from './certificates.ts'
+import { MemberDirectory } from './directory.ts'
+import type { MemberSetup } from './messages.ts'
 
 const [OLD, NEW, OTHER] = ['o', 'n', 'x'].map((letter) => letter.repeat(32)) as [string, string, string]
 const CLUSTER = { peers: 'a,b,c' }

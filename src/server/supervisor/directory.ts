@@ -14,10 +14,10 @@ import { chmodSync, existsSync, mkdirSync, readFileSync, readdirSync } from 'nod
 import { renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { parseEnv } from 'node:util'
-import { isDiskFull } from '../../env/index.js'
-import { OptionRefused } from '../embed/api.js'
-import { type Certificates, areUsable, identityOf } from './certificates.js'
-import type { MemberSetup, Settings } from './messages.js'
+import { isDiskFull } from '../../env/index.ts'
+import { OptionRefused } from '../embed/api.ts'
+import { type Certificates, areUsable, identityOf } from './certificates.ts'
+import type { MemberSetup, Settings } from './messages.ts'
 
 type Pem = 'ca' | 'client' | 'client-key' | 'server' | 'server-key'
 

@@ -4,11 +4,11 @@
 import { randomInt } from 'node:crypto'
 import { createServer } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { errorCode } from '../../base/index.js'
-import { listen } from '../../host/index.js'
-import { optionsToArguments } from '../config/index.js'
-import type { MemberSetup } from './messages.js'
-import { addressOptions, clientUrlOf, singleAt } from './topology.js'
+import { errorCode } from '../../base/index.ts'
+import { listen } from '../../host/index.ts'
+import { optionsToArguments } from '../config/index.ts'
+import type { MemberSetup } from './messages.ts'
+import { addressOptions, clientUrlOf, singleAt } from './topology.ts'
 
 /** No service is registered at these ports, and Linux gives none of them to outgoing connections. */
 const PORTS = { first: 61_000, end: 65_534 }

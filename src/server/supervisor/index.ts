@@ -1,2 +1,2 @@
-export type { LevelLogger, Member, MemberOptions } from './api.js'
-export { startMember } from './start-member.js'
+export type { LevelLogger, Member, MemberOptions } from './api.ts'
+export { startMember } from './start-member.ts'

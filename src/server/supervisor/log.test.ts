@@ -2,8 +2,8 @@ import { Console } from 'node:console'
 import { Writable } from 'node:stream'
 import { pino } from 'pino'
 import t from 'tap'
-import { matches, throws } from '#support/match.js'
-import { logTo, summarizeLogLine, parseServerLogLine } from './log.js'
+import { matches, throws } from '#support/match.ts'
+import { logTo, summarizeLogLine, parseServerLogLine } from './log.ts'
 
 const LINE = { level: 'warn', message: '100%s full', fields: { error: 'no\nspace' } } as const
 

@@ -1,10 +1,10 @@
 // Passes the log of a member to the program's logger.
 
-import { errorText } from '../../base/index.js'
-import type { LogEvent, WaitCode } from '../../env/index.js'
-import { systemClock } from '../../host/index.js'
-import type { LogLine } from '../embed/api.js'
-import type { LevelLogger, MemberOptions } from './api.js'
+import { errorText } from '../../base/index.ts'
+import type { LogEvent, WaitCode } from '../../env/index.ts'
+import { systemClock } from '../../host/index.ts'
+import type { LogLine } from '../embed/api.ts'
+import type { LevelLogger, MemberOptions } from './api.ts'
 
 export type Log = (line: LogLine) => void
 

@@ -1,8 +1,8 @@
 import t from 'tap'
-import { temporaryDirectory } from '#support/host.js'
-import { deriveCertificates } from './certificates.js'
-import { buildMemberSetup } from './member-setup.js'
-import { topologyOf } from './topology.js'
+import { temporaryDirectory } from '#support/host.ts'
+import { deriveCertificates } from './certificates.ts'
+import { buildMemberSetup } from './member-setup.ts'
+import { topologyOf } from './topology.ts'
 
 t.test('only a member with peers uses the witness', async (t) => {
   const secret = 's'.repeat(32)

@@ -1,16 +1,16 @@
 // Turns the options of `startMember` into the flags and files of an ordinary server.
 
 import { resolve } from 'node:path'
-import { processMemory } from '../../host/index.js'
-import { MEMORY_BYTES_MIN, optionsToArguments } from '../config/index.js'
-import { OptionRefused } from '../embed/api.js'
-import type { FlagOptions } from '../embed/flag-options.js'
-import { checkedConfig } from '../embed/options.js'
-import type { MemberOptions } from './api.js'
-import type { Certificates } from './certificates.js'
-import { MemberDirectory } from './directory.js'
-import type { MemberSetup } from './messages.js'
-import { type Address, type Topology, addressOptions, clientUrlOf, localHostOf } from './topology.js'
+import { processMemory } from '../../host/index.ts'
+import { MEMORY_BYTES_MIN, optionsToArguments } from '../config/index.ts'
+import { OptionRefused } from '../embed/api.ts'
+import type { FlagOptions } from '../embed/flag-options.ts'
+import { checkedConfig } from '../embed/options.ts'
+import type { MemberOptions } from './api.ts'
+import type { Certificates } from './certificates.ts'
+import { MemberDirectory } from './directory.ts'
+import type { MemberSetup } from './messages.ts'
+import { type Address, type Topology, addressOptions, clientUrlOf, localHostOf } from './topology.ts'
 
 /** Options that are not flags. */
 export const NON_FLAG_OPTIONS = ['address', 'peers', 'secret', 'logger', 'signal']

@@ -2,7 +2,7 @@
 // and the process sends a `Standing` whenever that changes. The end of the channel stops the process, however the
 // program has ended.
 
-import type { Certificates } from './certificates.js'
+import type { Certificates } from './certificates.ts'
 
 /** The options that a member runs with, as text by name. It has `peers` exactly if the member belongs to a cluster. */
 export type Settings = Readonly<Record<string, string>>

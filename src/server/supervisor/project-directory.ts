@@ -2,7 +2,7 @@
 
 import { existsSync, realpathSync, statSync } from 'node:fs'
 import { dirname, isAbsolute, join, relative, sep } from 'node:path'
-import { mountPoints } from '../../host/index.js'
+import { mountPoints } from '../../host/index.ts'
 
 /** Returns undefined if the working directory was removed. */
 export function workingDirectory(): string | undefined {

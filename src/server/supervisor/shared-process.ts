@@ -4,9 +4,9 @@
 // This only saves processes. Calls that do not meet here, as through two copies of the package, share the member as two
 // programs do.
 
-import type { Log } from './log.js'
-import { MemberProcess } from './member-process.js'
-import type { MemberSetup } from './messages.js'
+import type { Log } from './log.ts'
+import { MemberProcess } from './member-process.ts'
+import type { MemberSetup } from './messages.ts'
 
 export interface ProcessShare {
   readonly process: MemberProcess

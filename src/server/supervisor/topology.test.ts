@@ -1,8 +1,8 @@
 import t from 'tap'
-import { forSeeds, seedsToRun } from '#support/base.js'
-import { throws } from '#support/match.js'
-import { OptionRefused } from '../embed/api.js'
-import { clientUrlOf, peerUrlOf, topologyOf } from './topology.js'
+import { forSeeds, seedsToRun } from '#support/base.ts'
+import { throws } from '#support/match.ts'
+import { OptionRefused } from '../embed/api.ts'
+import { clientUrlOf, peerUrlOf, topologyOf } from './topology.ts'
 
 const secret = 's'.repeat(32)
 

@@ -1,9 +1,9 @@
 // Reads the options that say who is in the cluster: `address`, `peers` and `secret`.
 
 import { randomBytes } from 'node:crypto'
-import { canonicalHost, isIp, joinHostPort, quote } from '../../base/index.js'
-import { OptionRefused } from '../embed/api.js'
-import type { MemberOptions } from './api.js'
+import { canonicalHost, isIp, joinHostPort, quote } from '../../base/index.ts'
+import { OptionRefused } from '../embed/api.ts'
+import type { MemberOptions } from './api.ts'
 
 const CLIENT_PORT = 2379
 const PORT_MAX = 65_535

@@ -2,8 +2,8 @@ import { once } from 'node:events'
 import { createServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import t from 'tap'
-import { deriveCertificates } from './certificates.js'
-import { WaitReport, probeReadiness } from './waiting.js'
+import { deriveCertificates } from './certificates.ts'
+import { WaitReport, probeReadiness } from './waiting.ts'
 
 t.test('a member that responds to all but /readyz, as without a quorum, is not called unreachable', async (t) => {
   const tls = await deriveCertificates(['s'.repeat(32)], ['127.0.0.1'])

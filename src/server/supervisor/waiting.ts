@@ -1,10 +1,10 @@
 // Finds out why an instance cannot start yet, and tells the program.
 
-import { errorCode, errorText } from '../../base/index.js'
-import { getFromMember } from '../../net/index.js'
-import type { Certificates } from './certificates.js'
-import type { Log, Wait } from './log.js'
-import { type Address, clientUrlOf, peerUrlOf } from './topology.js'
+import { errorCode, errorText } from '../../base/index.ts'
+import { getFromMember } from '../../net/index.ts'
+import type { Certificates } from './certificates.ts'
+import type { Log, Wait } from './log.ts'
+import { type Address, clientUrlOf, peerUrlOf } from './topology.ts'
 
 const PROBE_MS = 2000
 /** Time before a wait is first reported. Shorter waits are normal when instances start together. */

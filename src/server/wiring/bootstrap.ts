@@ -1,19 +1,19 @@
 // Connects the start of a member with the server around it: its data directory, DNS, and the client port.
 
-import { untilAborted } from '../../base/index.js'
-import type { ServerConfig } from '../config/index.js'
-import { KeyRefused } from '../../env/index.js'
-import { createWaitingHandler } from '../../api/http/index.js'
-import type { ServerEnvironment } from '../environment.js'
-import { httpAccessOptions } from '../ports/endpoints.js'
-import { serveHttp, withBoundPorts } from '../ports/ports.js'
-import type { StartContext } from '../start-context.js'
-import { type DataDir, memoryDataDir } from '../bootstrap/data-dir.js'
-import { identifyDataDir } from '../bootstrap/directory-checks.js'
-import { DiskDataDir, type DiskOptions } from '../bootstrap/disk-data-dir.js'
-import { awaitSrvRecords } from '../bootstrap/formation/formation.js'
-import { membersFromDns } from '../bootstrap/found-members.js'
-import { findsClusterAutomatically } from '../bootstrap/plan.js'
+import { untilAborted } from '../../base/index.ts'
+import type { ServerConfig } from '../config/index.ts'
+import { KeyRefused } from '../../env/index.ts'
+import { createWaitingHandler } from '../../api/http/index.ts'
+import type { ServerEnvironment } from '../environment.ts'
+import { httpAccessOptions } from '../ports/endpoints.ts'
+import { serveHttp, withBoundPorts } from '../ports/ports.ts'
+import type { StartContext } from '../start-context.ts'
+import { type DataDir, memoryDataDir } from '../bootstrap/data-dir.ts'
+import { identifyDataDir } from '../bootstrap/directory-checks.ts'
+import { DiskDataDir, type DiskOptions } from '../bootstrap/disk-data-dir.ts'
+import { awaitSrvRecords } from '../bootstrap/formation/formation.ts'
+import { membersFromDns } from '../bootstrap/found-members.ts'
+import { findsClusterAutomatically } from '../bootstrap/plan.ts'
 
 /**
  * Returns the member's storage, on disk or in memory, after checking that it suits the flags. Writes nothing.

@@ -16,22 +16,22 @@
 //
 // Later, a member that finds its data wrong asks `rebuild` to prepare the next start.
 
-import { untilAborted } from '../../base/index.js'
-import { type HttpHandler, notFound, route } from '../../api/http/index.js'
-import { DataInconsistent, type Member } from '../../member/index.js'
-import { type PeerOrigin, queryPeer } from '../../net/index.js'
-import { withRootProof } from '../auth/root-proof.js'
-import { type PeerHttpGet, rejectOtherOrigins } from '../bootstrap/existing-cluster.js'
-import { ClusterFormation } from '../bootstrap/formation/formation.js'
-import { InitialRestore } from '../bootstrap/formation/initial-restore.js'
-import { KnownCluster } from '../bootstrap/formation/known-cluster.js'
-import { PROBE_PATH } from '../bootstrap/formation/probe.js'
-import type { OpenData } from '../bootstrap/open-data.js'
-import { findsClusterAutomatically } from '../bootstrap/plan.js'
-import { SelfReplacement } from '../bootstrap/replace/self-replacement.js'
-import { bootstrap } from '../bootstrap/run.js'
-import type { StartContext } from '../start-context.js'
-import { createWaitingServers, networkOptions, peerHttpGetter } from './peers.js'
+import { untilAborted } from '../../base/index.ts'
+import { type HttpHandler, notFound, route } from '../../api/http/index.ts'
+import { DataInconsistent, type Member } from '../../member/index.ts'
+import { type PeerOrigin, queryPeer } from '../../net/index.ts'
+import { withRootProof } from '../auth/root-proof.ts'
+import { type PeerHttpGet, rejectOtherOrigins } from '../bootstrap/existing-cluster.ts'
+import { ClusterFormation } from '../bootstrap/formation/formation.ts'
+import { InitialRestore } from '../bootstrap/formation/initial-restore.ts'
+import { KnownCluster } from '../bootstrap/formation/known-cluster.ts'
+import { PROBE_PATH } from '../bootstrap/formation/probe.ts'
+import type { OpenData } from '../bootstrap/open-data.ts'
+import { findsClusterAutomatically } from '../bootstrap/plan.ts'
+import { SelfReplacement } from '../bootstrap/replace/self-replacement.ts'
+import { bootstrap } from '../bootstrap/run.ts'
+import type { StartContext } from '../start-context.ts'
+import { createWaitingServers, networkOptions, peerHttpGetter } from './peers.ts'
 
 export class ClusterChoice {
   readonly known: KnownCluster

@@ -1,10 +1,10 @@
 // Sets up the JSON gateway of the client port. It is loaded by its first request, as most servers never get one.
 
-import type { Logger } from '../../env/index.js'
-import type { Gateway, GatewayOptions } from '../../api/json/index.js'
-import { type HttpPathHandler, sendError, failRequest } from '../../api/http/index.js'
-import { errors } from '../../proto/index.js'
-import { remoteAddressText, commonNameOf } from '../../net/index.js'
+import type { Logger } from '../../env/index.ts'
+import type { Gateway, GatewayOptions } from '../../api/json/index.ts'
+import { type HttpPathHandler, sendError, failRequest } from '../../api/http/index.ts'
+import { errors } from '../../proto/index.ts'
+import { remoteAddressText, commonNameOf } from '../../net/index.ts'
 
 export interface GatewayWiring extends Pick<
   GatewayOptions,
@@ -59,7 +59,7 @@ export class LazyGateway {
   }
 
   async #load(): Promise<Gateway> {
-    const { GATEWAY_LIMITS, Gateway } = await import('../../api/json/index.js')
+    const { GATEWAY_LIMITS, Gateway } = await import('../../api/json/index.ts')
     const { clock, invoker, receiveBytesMax, gatheredBytes, memory } = this.#wiring
     const partialRequestBytes = Math.min(
       this.#wiring.partialRequestBytes ?? Infinity,

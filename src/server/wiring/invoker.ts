@@ -1,9 +1,9 @@
 // Builds the dispatcher of clients' calls: the member's gRPC services, wrapped in admission, metrics, logs and traces.
 
-import { messageOf, quoratepb } from '../../proto/index.js'
-import { CallSamples, activityReporter } from '../../telemetry/activity/index.js'
-import { Invoker, LocalChannel } from '../../api/invoker/index.js'
-import { parsePeerUrls } from '../config/index.js'
+import { messageOf, quoratepb } from '../../proto/index.ts'
+import { CallSamples, activityReporter } from '../../telemetry/activity/index.ts'
+import { Invoker, LocalChannel } from '../../api/invoker/index.ts'
+import { parsePeerUrls } from '../config/index.ts'
 import {
   type ServerCall,
   type CallObserver,
@@ -11,15 +11,15 @@ import {
   type Counter,
   type Service,
   createEdge,
-} from '../../env/index.js'
-import { GrpcMetrics, STANDARD_METHODS } from '../../telemetry/metrics/index.js'
-import type { Member } from '../../member/index.js'
-import { Redirector, RequestGate, coordinationServices, createServices, inspectService } from '../../api/grpc/index.js'
-import type { ServerEnvironment } from '../environment.js'
-import { RequestLog } from '../../telemetry/request-log/index.js'
-import type { Limits } from '../limits/index.js'
-import type { MemberWiring } from './member.js'
-import type { StartContext } from '../start-context.js'
+} from '../../env/index.ts'
+import { GrpcMetrics, STANDARD_METHODS } from '../../telemetry/metrics/index.ts'
+import type { Member } from '../../member/index.ts'
+import { Redirector, RequestGate, coordinationServices, createServices, inspectService } from '../../api/grpc/index.ts'
+import type { ServerEnvironment } from '../environment.ts'
+import { RequestLog } from '../../telemetry/request-log/index.ts'
+import type { Limits } from '../limits/index.ts'
+import type { MemberWiring } from './member.ts'
+import type { StartContext } from '../start-context.ts'
 
 /**
  * Values of the header `client-api-version` that always get a metric series: those of etcd's clients, and `unknown`.

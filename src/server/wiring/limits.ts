@@ -1,9 +1,9 @@
 // Connects the limits of --quorate-limits-file with a member.
 
-import type { ServerConfig } from '../config/index.js'
-import type { ServerEnvironment } from '../environment.js'
-import type { Limits } from '../limits/index.js'
-import { StartFailed } from '../start-failed.js'
+import type { ServerConfig } from '../config/index.ts'
+import type { ServerEnvironment } from '../environment.ts'
+import type { Limits } from '../limits/index.ts'
+import { StartFailed } from '../start-failed.ts'
 
 /**
  * Reads --quorate-limits-file. Without that flag, returns undefined and does not load the code for limits.
@@ -15,7 +15,7 @@ export async function readLimits(
 ): Promise<Limits | undefined> {
   const limitsFile = flags['quorate-limits-file']
   if (limitsFile === '') return undefined
-  const { Limits } = await import('../limits/index.js')
+  const { Limits } = await import('../limits/index.ts')
   const limits = await Limits.read(limitsFile, env)
   if (limits.ok) return limits.value
   throw new StartFailed('failed to read --quorate-limits-file', { path: limitsFile, error: limits.error })

@@ -1,10 +1,10 @@
 // Builds a member from its open data, connects it with the other members, and handles the cases in which it stops by
 // itself.
 
-import { type MemberId, NO_MEMBER, ORIGIN_REMEDY, hexId, originText, untilAborted } from '../../base/index.js'
-import { type PeerReceiver, exponentialBuckets } from '../../env/index.js'
-import { createPeerHandler } from '../../api/http/index.js'
-import { type MemberProblem, memberProblem } from '../../api/status/index.js'
+import { type MemberId, NO_MEMBER, ORIGIN_REMEDY, hexId, originText, untilAborted } from '../../base/index.ts'
+import { type PeerReceiver, exponentialBuckets } from '../../env/index.ts'
+import { createPeerHandler } from '../../api/http/index.ts'
+import { type MemberProblem, memberProblem } from '../../api/status/index.ts'
 import {
   type LoginParts,
   Member,
@@ -14,36 +14,36 @@ import {
   type TicketStorage,
   countConnectedSince,
   votersNeededForPromotion,
-} from '../../member/index.js'
-import type { KeptDatabase } from '../import/index.js'
-import { EntriesLost } from '../../core/raft/index.js'
-import { HealthState, peerQueryService } from '../../api/grpc/index.js'
-import { encodeV2Store, planSnapshotFile } from '../../storage/index.js'
-import type { PeerOrigin, RaftNetwork } from '../../net/index.js'
-import { ApplyTimer } from '../../telemetry/request-log/index.js'
-import { type MemberRecord, quoratepeer, type raftpb } from '../../proto/index.js'
-import { BackupReports } from '../backup-reports.js'
-import { fetchMemberList } from '../bootstrap/existing-cluster.js'
-import { HistoryCheck } from '../bootstrap/history-check.js'
-import { DiskLost, LostDiskCheck } from '../bootstrap/lost-disk.js'
-import { rootPasswordReader } from '../auth/password-file.js'
-import { PeerAdmission } from '../auth/peer-admission.js'
-import { MEMBER_LIST_TIMEOUT_MS, otherPeerUrls } from '../bootstrap/replace/replace.js'
-import { type OpenData, snapshotLoader } from '../bootstrap/open-data.js'
-import { otherOriginRefusal, recordOtherOrigin } from '../bootstrap/stay-down.js'
-import { REPLACE_BY_HAND, findsClusterAutomatically } from '../bootstrap/plan.js'
-import { openTicketFile } from '../bootstrap/witness.js'
-import type { ClusterChoice } from './cluster-choice.js'
-import { isGateOn } from '../config/index.js'
-import { gatherDiskMetrics } from '../disk/disk-metrics.js'
-import { compactionProblems } from '../disk/compaction-report.js'
-import { lowDiskProblems } from '../disk/low-disks.js'
-import { MissingFiles } from '../disk/missing-files.js'
-import { memberOptions } from '../member-options.js'
-import { type IndexGuard, limitIndex, meterMember, releaseUnused } from './memory.js'
-import { OlderMembers } from './older-members.js'
-import { startPeerUrlUpdater } from '../bootstrap/peer-url-updater.js'
-import { peerEndpoints } from '../ports/endpoints.js'
+} from '../../member/index.ts'
+import type { KeptDatabase } from '../import/index.ts'
+import { EntriesLost } from '../../core/raft/index.ts'
+import { HealthState, peerQueryService } from '../../api/grpc/index.ts'
+import { encodeV2Store, planSnapshotFile } from '../../storage/index.ts'
+import type { PeerOrigin, RaftNetwork } from '../../net/index.ts'
+import { ApplyTimer } from '../../telemetry/request-log/index.ts'
+import { type MemberRecord, quoratepeer, type raftpb } from '../../proto/index.ts'
+import { BackupReports } from '../backup-reports.ts'
+import { fetchMemberList } from '../bootstrap/existing-cluster.ts'
+import { HistoryCheck } from '../bootstrap/history-check.ts'
+import { DiskLost, LostDiskCheck } from '../bootstrap/lost-disk.ts'
+import { rootPasswordReader } from '../auth/password-file.ts'
+import { PeerAdmission } from '../auth/peer-admission.ts'
+import { MEMBER_LIST_TIMEOUT_MS, otherPeerUrls } from '../bootstrap/replace/replace.ts'
+import { type OpenData, snapshotLoader } from '../bootstrap/open-data.ts'
+import { otherOriginRefusal, recordOtherOrigin } from '../bootstrap/stay-down.ts'
+import { REPLACE_BY_HAND, findsClusterAutomatically } from '../bootstrap/plan.ts'
+import { openTicketFile } from '../bootstrap/witness.ts'
+import type { ClusterChoice } from './cluster-choice.ts'
+import { isGateOn } from '../config/index.ts'
+import { gatherDiskMetrics } from '../disk/disk-metrics.ts'
+import { compactionProblems } from '../disk/compaction-report.ts'
+import { lowDiskProblems } from '../disk/low-disks.ts'
+import { MissingFiles } from '../disk/missing-files.ts'
+import { memberOptions } from '../member-options.ts'
+import { type IndexGuard, limitIndex, meterMember, releaseUnused } from './memory.ts'
+import { OlderMembers } from './older-members.ts'
+import { startPeerUrlUpdater } from '../bootstrap/peer-url-updater.ts'
+import { peerEndpoints } from '../ports/endpoints.ts'
 import {
   type LinksBody,
   createNetwork,
@@ -53,11 +53,11 @@ import {
   peerListener,
   guardedPeerQueries,
   peerReceiverFor,
-} from './peers.js'
-import type { StartContext } from '../start-context.js'
-import { SlowTraceLogger } from '../../telemetry/request-log/index.js'
-import { DeletionLimit } from '../memory/deletion-limit.js'
-import { openKeptDatabase } from '../rollback.js'
+} from './peers.ts'
+import type { StartContext } from '../start-context.ts'
+import { SlowTraceLogger } from '../../telemetry/request-log/index.ts'
+import { DeletionLimit } from '../memory/deletion-limit.ts'
+import { openKeptDatabase } from '../rollback.ts'
 
 /** State of a learner that waits to be promoted. `lacks voters`: the leader refuses until more voters are running. */
 export type Promotion = 'pending' | 'lacks voters'

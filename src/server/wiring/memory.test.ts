@@ -1,8 +1,8 @@
 import t from 'tap'
-import { MetricsRegistry } from '../../telemetry/metrics/index.js'
-import type { ServerEnvironment } from '../environment.js'
-import { MemoryBudget } from '../memory/memory-budget.js'
-import { clientMemory } from './memory.js'
+import { MetricsRegistry } from '../../telemetry/metrics/index.ts'
+import type { ServerEnvironment } from '../environment.ts'
+import { MemoryBudget } from '../memory/memory-budget.ts'
+import { clientMemory } from './memory.ts'
 
 const GIB = 2 ** 30
 

@@ -1,17 +1,17 @@
 // Connects the memory budget with the parts of a running member.
 
-import type { MemberProblem } from '../../api/status/index.js'
-import { MEMORY_BYTES_MIN } from '../config/index.js'
-import { IDLE_MEMORY_PERIOD_MS } from '../../env/index.js'
-import type { AdmissionGuard, Member } from '../../member/index.js'
-import type { GrpcServer, GrpcServerOptions, RaftNetwork } from '../../net/index.js'
-import { clientMemoryCheck } from '../client-room.js'
-import type { ServerEnvironment } from '../environment.js'
-import type { GatewayWiring, LazyGateway } from './gateway.js'
-import { INDEX_CHECK_MS, IndexLimit } from '../memory/index-limit.js'
-import { type MemoryBudget, mib } from '../memory/memory-budget.js'
-import type { Resources } from '../resources.js'
-import type { BudgetedIndexBuilder } from '../memory/budgeted-index-builder.js'
+import type { MemberProblem } from '../../api/status/index.ts'
+import { MEMORY_BYTES_MIN } from '../config/index.ts'
+import { IDLE_MEMORY_PERIOD_MS } from '../../env/index.ts'
+import type { AdmissionGuard, Member } from '../../member/index.ts'
+import type { GrpcServer, GrpcServerOptions, RaftNetwork } from '../../net/index.ts'
+import { clientMemoryCheck } from '../client-room.ts'
+import type { ServerEnvironment } from '../environment.ts'
+import type { GatewayWiring, LazyGateway } from './gateway.ts'
+import { INDEX_CHECK_MS, IndexLimit } from '../memory/index-limit.ts'
+import { type MemoryBudget, mib } from '../memory/memory-budget.ts'
+import type { Resources } from '../resources.ts'
+import type { BudgetedIndexBuilder } from '../memory/budgeted-index-builder.ts'
 
 /** Interval at which the limit of the cgroup is read. */
 const FOLLOW_MS = 2000

@@ -1,10 +1,10 @@
 // Reports the members that this one refuses because their release is too old (net/peer/release.ts).
 
-import { type MemberProblem, memberProblem } from '../../api/status/index.js'
-import { BUILD, hexId } from '../../base/index.js'
-import type { EventHistory } from '../../env/index.js'
-import type { Member } from '../../member/index.js'
-import type { PeerNetworkOptions, RaftNetwork } from '../../net/index.js'
+import { type MemberProblem, memberProblem } from '../../api/status/index.ts'
+import { BUILD, hexId } from '../../base/index.ts'
+import type { EventHistory } from '../../env/index.ts'
+import type { Member } from '../../member/index.ts'
+import type { PeerNetworkOptions, RaftNetwork } from '../../net/index.ts'
 
 const TASK = 'link to the other members'
 

@@ -1,10 +1,10 @@
 // Sets up the peer port, which serves the links between members, their queries, and plain HTTP endpoints.
 
-import type { ServerEnvironment } from '../environment.js'
-import { type MemberId, NO_MEMBER, type Origin, hexId, originText } from '../../base/index.js'
-import { refusingForeignPages } from '../../api/http/index.js'
-import { Invoker } from '../../api/invoker/index.js'
-import { SERVER_VERSION, type ServerConfig, urlTexts } from '../config/index.js'
+import type { ServerEnvironment } from '../environment.ts'
+import { type MemberId, NO_MEMBER, type Origin, hexId, originText } from '../../base/index.ts'
+import { refusingForeignPages } from '../../api/http/index.ts'
+import { Invoker } from '../../api/invoker/index.ts'
+import { SERVER_VERSION, type ServerConfig, urlTexts } from '../config/index.ts'
 import {
   Code,
   MEMBER,
@@ -13,9 +13,9 @@ import {
   type Status,
   streamMethod,
   createEdge,
-} from '../../env/index.js'
-import type { LoadedState, Member, OpenedMemberLog } from '../../member/index.js'
-import { errors, quoratepeer, type raftpb } from '../../proto/index.js'
+} from '../../env/index.ts'
+import type { LoadedState, Member, OpenedMemberLog } from '../../member/index.ts'
+import { errors, quoratepeer, type raftpb } from '../../proto/index.ts'
 import {
   AcceptedTunnels,
   type GrpcServer,
@@ -33,12 +33,12 @@ import {
   PEER_LIMITS,
   peerRequestOptions,
   plainAgent,
-} from '../../net/index.js'
-import type { Tracing } from '../../telemetry/tracing/index.js'
-import type { PeerAdmission } from '../auth/peer-admission.js'
-import type { PeerHttpGet } from '../bootstrap/existing-cluster.js'
-import { MIN_CLUSTER_VERSION } from '../bootstrap/new-member.js'
-import { findsClusterAutomatically } from '../bootstrap/plan.js'
+} from '../../net/index.ts'
+import type { Tracing } from '../../telemetry/tracing/index.ts'
+import type { PeerAdmission } from '../auth/peer-admission.ts'
+import type { PeerHttpGet } from '../bootstrap/existing-cluster.ts'
+import { MIN_CLUSTER_VERSION } from '../bootstrap/new-member.ts'
+import { findsClusterAutomatically } from '../bootstrap/plan.ts'
 
 /** Generous limit of the streams and queries that one member has open here at once. */
 const PEER_STREAMS_MAX = 1024

@@ -5,13 +5,13 @@
 // page keeps to the bounds given by its branch, and no page is visited twice. So a walk visits at most all pages of the
 // file, even of a corrupt one (reader.test.ts, mutations.test.ts).
 
-import { compareBytes, copyBytes } from '../../base/index.js'
-import { type ByteReadAhead, READ_AHEAD_BYTES } from './byte-source.js'
-import { BboltCorrupt } from './errors.js'
-import { BUCKET_FLAG, BUCKET_HEADER_BYTES, PageFlag, toDataView } from './format.js'
-import type { BranchPage, LeafPage, LeafRow } from './page.js'
-import type { PageKeyBounds, PageReader } from './page-reader.js'
-import { BitSet } from './bit-set.js'
+import { compareBytes, copyBytes } from '../../base/index.ts'
+import { type ByteReadAhead, READ_AHEAD_BYTES } from './byte-source.ts'
+import { BboltCorrupt } from './errors.ts'
+import { BUCKET_FLAG, BUCKET_HEADER_BYTES, PageFlag, toDataView } from './format.ts'
+import type { BranchPage, LeafPage, LeafRow } from './page.ts'
+import type { PageKeyBounds, PageReader } from './page-reader.ts'
+import { BitSet } from './bit-set.ts'
 
 /** Maximum depth of a tree: with two children per branch, a real tree of this depth would have 2^64 leaves. */
 const DEPTH_MAX = 64

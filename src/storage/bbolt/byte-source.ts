@@ -1,6 +1,6 @@
 // Byte access to a file, with read-ahead.
 
-import type { FileHandle, FileSystem } from '../../env/index.js'
+import type { FileHandle, FileSystem } from '../../env/index.ts'
 
 export interface ByteSource {
   /** Name of the source in errors. */

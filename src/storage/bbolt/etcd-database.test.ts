@@ -3,12 +3,12 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import t from 'tap'
-import { matches, rejects } from '#support/match.js'
-import { BUCKETS } from '../../env/index.js'
-import { etcdserverpb, KeyValueView, leasepb } from '../../proto/index.js'
-import { memorySource } from './byte-source.js'
-import { BboltCorrupt } from './errors.js'
-import { EtcdDatabase } from './etcd-database.js'
+import { matches, rejects } from '#support/match.ts'
+import { BUCKETS } from '../../env/index.ts'
+import { etcdserverpb, KeyValueView, leasepb } from '../../proto/index.ts'
+import { memorySource } from './byte-source.ts'
+import { BboltCorrupt } from './errors.ts'
+import { EtcdDatabase } from './etcd-database.ts'
 import {
   decodeConfState,
   encodeConfState,
@@ -17,13 +17,13 @@ import {
   encodeMetaRows,
   encodeRemovedRow,
   encodeRevisionKey,
-} from './etcd-rows.js'
-import type { LeafRow } from './page.js'
-import { type Content, readContent, rowLines, writeContent } from '#support/storage/bbolt.js'
+} from './etcd-rows.ts'
+import type { LeafRow } from './page.ts'
+import { type Content, readContent, rowLines, writeContent } from '#support/storage/bbolt.ts'
 
 const OWN_ID = 0x2e1259d415f2a040n
 const golden = (version: string): Buffer =>
-  gunzipSync(readFileSync(join(import.meta.dirname, `../../../src/storage/bbolt/testdata/etcd-${version}.db.gz`)))
+  gunzipSync(readFileSync(join(import.meta.dirname, `testdata/etcd-${version}.db.gz`)))
 const open = (bytes: Uint8Array): Promise<EtcdDatabase> => EtcdDatabase.open(memorySource('test.db', bytes))
 const collect = async <T>(slices: AsyncIterable<readonly T[]>): Promise<T[]> => {
   const all: T[] = []

@@ -1,7 +1,7 @@
 // Decodes the buckets of an etcd database.
 
-import { type Index, type MemberId, type Term } from '../../base/index.js'
-import type { Bucket } from '../../env/index.js'
+import { type Index, type MemberId, type Term } from '../../base/index.ts'
+import type { Bucket } from '../../env/index.ts'
 import {
   type etcdserverpb,
   type leasepb,
@@ -9,9 +9,9 @@ import {
   MalformedMember,
   MalformedMessage,
   type MemberRecord,
-} from '../../proto/index.js'
-import type { ByteSource } from './byte-source.js'
-import { BboltCorrupt } from './errors.js'
+} from '../../proto/index.ts'
+import type { ByteSource } from './byte-source.ts'
+import { BboltCorrupt } from './errors.ts'
 import {
   decodeAlarmRow,
   decodeAuthEnabled,
@@ -31,9 +31,9 @@ import {
   type EtcdMeta,
   MalformedRow,
   type EtcdRevisionRow,
-} from './etcd-rows.js'
-import type { LeafRow } from './page.js'
-import { BboltReader } from './reader.js'
+} from './etcd-rows.ts'
+import type { LeafRow } from './page.ts'
+import { BboltReader } from './reader.ts'
 
 /** The errors that mean a malformed row. `#decode` wraps them in a `BboltCorrupt` with the row's location. */
 const MALFORMED = [MalformedRow, MalformedMessage, MalformedMember, MalformedDowngrade]

@@ -27,8 +27,8 @@ import {
   hexId,
   isHexId,
   memberId,
-} from '../../base/index.js'
-import type { LogConfState } from '../../env/index.js'
+} from '../../base/index.ts'
+import type { LogConfState } from '../../env/index.ts'
 import {
   authpb,
   decodeDowngradeJson,
@@ -39,9 +39,9 @@ import {
   leasepb,
   memberKeyBytes,
   type MemberRecord,
-} from '../../proto/index.js'
-import { toDataView } from './format.js'
-import type { LeafRow } from './page.js'
+} from '../../proto/index.ts'
+import { toDataView } from './format.ts'
+import type { LeafRow } from './page.ts'
 
 /** Thrown for a row that no etcd writes; the reader of the bucket adds file, bucket and key. */
 export class MalformedRow extends Error {

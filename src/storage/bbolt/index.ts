@@ -1,17 +1,17 @@
-export { type ByteSource, fileSource, memorySource, withSource } from './byte-source.js'
-export { BitSet } from './bit-set.js'
-export { BboltCorrupt } from './errors.js'
-export { KeyTable } from './key-table.js'
-export { LiveKeySum, computeDatabaseOrigin, originWith } from './origin.js'
-export { type LeafRow } from './page.js'
-export { BboltReader } from './reader.js'
-export { snapshotProblem } from './snapshot-problem.js'
+export { type ByteSource, fileSource, memorySource, withSource } from './byte-source.ts'
+export { BitSet } from './bit-set.ts'
+export { BboltCorrupt } from './errors.ts'
+export { KeyTable } from './key-table.ts'
+export { LiveKeySum, computeDatabaseOrigin, originWith } from './origin.ts'
+export { type LeafRow } from './page.ts'
+export { BboltReader } from './reader.ts'
+export { snapshotProblem } from './snapshot-problem.ts'
 
-export { type BucketRows, planDatabase } from './plan.js'
-export { WRITTEN_TXID, writeDatabase } from './writer.js'
-export { planPlainFile, planSnapshotFile } from './snapshot-file.js'
-export { openSnapshot, withSha256 } from './trailer.js'
-export { EtcdDatabase } from './etcd-database.js'
+export { type BucketRows, planDatabase } from './plan.ts'
+export { WRITTEN_TXID, writeDatabase } from './writer.ts'
+export { planPlainFile, planSnapshotFile } from './snapshot-file.ts'
+export { openSnapshot, withSha256 } from './trailer.ts'
+export { EtcdDatabase } from './etcd-database.ts'
 export {
   decodeRevisionRow,
   encodeMemberRow,
@@ -20,4 +20,4 @@ export {
   encodeRevisionKey,
   type EtcdMeta,
   isTombstoneKey,
-} from './etcd-rows.js'
+} from './etcd-rows.ts'

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { KeyTable } from './key-table.js'
+import { KeyTable } from './key-table.ts'
 
 t.test('keeps the remaining keys when it drops the entries of deleted ones', async (t) => {
   const table = new KeyTable()

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { runSeed, seededRandom } from '#support/base.js'
-import { KeyTable } from './key-table.js'
+import { runSeed, seededRandom } from '#support/base.ts'
+import { KeyTable } from './key-table.ts'
 
 t.test('behaves like a map of strings', async (t) => {
   const seed = runSeed()

@@ -9,7 +9,7 @@
 // outnumber the others, the table is rebuilt.
 
 import { randomInt } from 'node:crypto'
-import { invariant } from '../../base/index.js'
+import { invariant } from '../../base/index.ts'
 
 /** Entries are allocated in pages of 2^16. */
 const PAGE_BITS = 16

@@ -1,17 +1,17 @@
 // Mutates database files. The reader must either return the content as it stands, or refuse the file with its name and
 // the location. It must not hang, throw another error, or read more than the size of the file allows.
-//   BBOLT_MUTATIONS=100000 node dist/storage/bbolt/mutations.test.js
+//   BBOLT_MUTATIONS=100000 node src/storage/bbolt/mutations.test.ts
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
-import { seededRandom, type SeededRandom } from '#support/base.js'
-import { BUCKETS } from '../../env/index.js'
-import { type ByteSource, memorySource } from './byte-source.js'
-import { BboltCorrupt } from './errors.js'
-import { EtcdDatabase } from './etcd-database.js'
-import { encodeRevisionKey } from './etcd-rows.js'
-import { decodeMeta, encodeMeta, type Meta } from './format.js'
-import { type Content, readContent, readPlainly, sameContent, writeContent } from '#support/storage/bbolt.js'
+import { seededRandom, type SeededRandom } from '#support/base.ts'
+import { BUCKETS } from '../../env/index.ts'
+import { type ByteSource, memorySource } from './byte-source.ts'
+import { BboltCorrupt } from './errors.ts'
+import { EtcdDatabase } from './etcd-database.ts'
+import { encodeRevisionKey } from './etcd-rows.ts'
+import { decodeMeta, encodeMeta, type Meta } from './format.ts'
+import { type Content, readContent, readPlainly, sameContent, writeContent } from '#support/storage/bbolt.ts'
 
 const MUTATIONS = Number(process.env.BBOLT_MUTATIONS ?? 5_000)
 /** Check, rows, revisions, and the small buckets: each may read every page, with some read-ahead. */
@@ -150,7 +150,7 @@ const originals = async (): Promise<Original[]> => {
     return { bytes: await writeContent(content, pageBytes), pageBytes, content, hasOldPages: false }
   }
   const golden = async (version: string): Promise<Original> => {
-    const file = join(import.meta.dirname, `../../../src/storage/bbolt/testdata/etcd-${version}.db.gz`)
+    const file = join(import.meta.dirname, `testdata/etcd-${version}.db.gz`)
     const bytes = gunzipSync(readFileSync(file))
     const { file: reader } = await EtcdDatabase.open(memorySource(file, bytes))
     return {

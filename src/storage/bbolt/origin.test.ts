@@ -1,12 +1,12 @@
 import t from 'tap'
-import { writeContent } from '#support/storage/bbolt.js'
-import { parseOrigin } from '../../base/index.js'
-import { authpb, messageOf, mvccpb } from '../../proto/index.js'
-import { memorySource } from './byte-source.js'
-import { EtcdDatabase } from './etcd-database.js'
-import { encodeRevisionKey } from './etcd-rows.js'
-import { computeDatabaseOrigin } from './origin.js'
-import type { LeafRow } from './page.js'
+import { writeContent } from '#support/storage/bbolt.ts'
+import { parseOrigin } from '../../base/index.ts'
+import { authpb, messageOf, mvccpb } from '../../proto/index.ts'
+import { memorySource } from './byte-source.ts'
+import { EtcdDatabase } from './etcd-database.ts'
+import { encodeRevisionKey } from './etcd-rows.ts'
+import { computeDatabaseOrigin } from './origin.ts'
+import type { LeafRow } from './page.ts'
 
 /** A put, or without a value a delete. */
 function change(modRevision: number, key: string, value?: string): LeafRow {

@@ -7,10 +7,10 @@
 
 import { createHash } from 'node:crypto'
 import { crc32, crc32c } from '@node-rs/crc32'
-import type { Origin } from '../../base/index.js'
-import { KeyValueView } from '../../proto/index.js'
-import type { EtcdDatabase } from './etcd-database.js'
-import { KeyTable } from './key-table.js'
+import type { Origin } from '../../base/index.ts'
+import { KeyValueView } from '../../proto/index.ts'
+import type { EtcdDatabase } from './etcd-database.ts'
+import { KeyTable } from './key-table.ts'
 
 /**
  * Computes the origin by reading the whole database. Needs about 40 bytes of memory for each key.

@@ -1,12 +1,12 @@
 // Reads bbolt pages by ID. Checks that each page carries its own ID, lies within the file, and occurs only once in its
 // bucket's tree.
 
-import { compareBytes } from '../../base/index.js'
-import { type ByteSource, ByteReadAhead } from './byte-source.js'
-import { BboltCorrupt } from './errors.js'
-import { type BUCKET_FLAG, type Meta, PAGE_HEADER_BYTES, PageFlag, toDataView } from './format.js'
-import { type BranchPage, contentEnd, decodeTreePage, type LeafPage, MalformedPage } from './page.js'
-import type { BitSet } from './bit-set.js'
+import { compareBytes } from '../../base/index.ts'
+import { type ByteSource, ByteReadAhead } from './byte-source.ts'
+import { BboltCorrupt } from './errors.ts'
+import { type BUCKET_FLAG, type Meta, PAGE_HEADER_BYTES, PageFlag, toDataView } from './format.ts'
+import { type BranchPage, contentEnd, decodeTreePage, type LeafPage, MalformedPage } from './page.ts'
+import type { BitSet } from './bit-set.ts'
 
 /** Key range of a page according to the branch above: `[lower, upper)`. */
 export interface PageKeyBounds {

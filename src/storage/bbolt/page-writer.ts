@@ -1,7 +1,7 @@
 // Creates pages in file order and returns them in chunks.
 
-import { ELEMENT_BYTES, encodePageHeader, PAGE_HEADER_BYTES, PageFlag, pagesFor } from './format.js'
-import type { LeafRow } from './page.js'
+import { ELEMENT_BYTES, encodePageHeader, PAGE_HEADER_BYTES, PageFlag, pagesFor } from './format.ts'
+import type { LeafRow } from './page.ts'
 
 export interface ChildPage {
   /** Smallest key of the child. */

@@ -9,7 +9,7 @@ import {
   PageFlag,
   VALUE_BYTES_MAX,
   toDataView,
-} from './format.js'
+} from './format.ts'
 
 export interface LeafRow {
   readonly key: Uint8Array

@@ -1,8 +1,8 @@
 // First pass of writing a database: computes the number of every page and the file size from lengths alone.
 
-import type { DatabaseBucket } from '../../env/index.js'
-import { BUCKET_HEADER_BYTES, PAGE_BYTES_MIN, pagesFor } from './format.js'
-import { type PageSink, TreeShape } from './tree-shape.js'
+import type { DatabaseBucket } from '../../env/index.ts'
+import { BUCKET_HEADER_BYTES, PAGE_BYTES_MIN, pagesFor } from './format.ts'
+import { type PageSink, TreeShape } from './tree-shape.ts'
 
 /** Page of the free list, which is empty. Pages 0 and 1 are the metas. */
 export const FREELIST_PAGE = 2

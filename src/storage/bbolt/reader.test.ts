@@ -1,14 +1,14 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { nodeFileSystem } from '../../host/index.js'
-import { temporaryDirectory } from '#support/host.js'
-import { rejects } from '#support/match.js'
-import { type ByteSource, fileSource, memorySource, READ_AHEAD_BYTES } from './byte-source.js'
-import { decodeMeta, encodeMeta, encodePageHeader, type Meta, PageFlag } from './format.js'
-import type { LeafRow } from './page.js'
-import { BboltReader } from './reader.js'
-import { type Content, readContent, rowLines, writeContent } from '#support/storage/bbolt.js'
+import { nodeFileSystem } from '../../host/index.ts'
+import { temporaryDirectory } from '#support/host.ts'
+import { rejects } from '#support/match.ts'
+import { type ByteSource, fileSource, memorySource, READ_AHEAD_BYTES } from './byte-source.ts'
+import { decodeMeta, encodeMeta, encodePageHeader, type Meta, PageFlag } from './format.ts'
+import type { LeafRow } from './page.ts'
+import { BboltReader } from './reader.ts'
+import { type Content, readContent, rowLines, writeContent } from '#support/storage/bbolt.ts'
 
 const rowsOf = (count: number, valueBytes: number): LeafRow[] =>
   Array.from({ length: count }, (_, i) => ({

@@ -1,9 +1,9 @@
 // Opens a bbolt file: finds the valid meta, then the buckets.
 
-import { keyOf } from '../../base/index.js'
-import { BboltBucket } from './bucket.js'
-import type { ByteSource } from './byte-source.js'
-import { BboltCorrupt } from './errors.js'
+import { keyOf } from '../../base/index.ts'
+import { BboltBucket } from './bucket.ts'
+import type { ByteSource } from './byte-source.ts'
+import { BboltCorrupt } from './errors.ts'
 import {
   decodeMeta,
   FREELIST_COUNT_MAX,
@@ -14,9 +14,9 @@ import {
   PAGE_HEADER_BYTES,
   PageFlag,
   toDataView,
-} from './format.js'
-import { PageReader } from './page-reader.js'
-import { BitSet } from './bit-set.js'
+} from './format.ts'
+import { PageReader } from './page-reader.ts'
+import { BitSet } from './bit-set.ts'
 
 export class BboltReader {
   readonly path: string

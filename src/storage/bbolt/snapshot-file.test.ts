@@ -1,11 +1,11 @@
 import { createHash } from 'node:crypto'
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { memorySource } from './byte-source.js'
-import { BboltReader } from './reader.js'
-import { SNAPSHOT_BLOB_BYTES, splitIntoBlobs, planSnapshotFile } from './snapshot-file.js'
-import { bucketsOf, type Content, readContent, rowLines } from '#support/storage/bbolt.js'
-import { openSnapshot } from './trailer.js'
+import { seededRandom } from '#support/base.ts'
+import { memorySource } from './byte-source.ts'
+import { BboltReader } from './reader.ts'
+import { SNAPSHOT_BLOB_BYTES, splitIntoBlobs, planSnapshotFile } from './snapshot-file.ts'
+import { bucketsOf, type Content, readContent, rowLines } from '#support/storage/bbolt.ts'
+import { openSnapshot } from './trailer.ts'
 
 t.test('blobs have equal sizes, independent of the chunks', async (t) => {
   const { below } = seededRandom()

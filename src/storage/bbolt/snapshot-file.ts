@@ -1,9 +1,9 @@
 // A snapshot as etcd sends it: the database in blobs of equal size, then its SHA-256.
 
-import type { PlanDatabaseFile } from '../../env/index.js'
-import { planDatabase } from './plan.js'
-import { withSha256 } from './trailer.js'
-import { writeDatabase } from './writer.js'
+import type { PlanDatabaseFile } from '../../env/index.ts'
+import { planDatabase } from './plan.ts'
+import { withSha256 } from './trailer.ts'
+import { writeDatabase } from './writer.ts'
 
 export const SNAPSHOT_BLOB_BYTES = 32 * 1024
 /** Pages are made in chunks of several blobs: only a blob that spans two chunks is copied. */

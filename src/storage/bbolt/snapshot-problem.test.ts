@@ -1,9 +1,9 @@
 import { gzipSync } from 'node:zlib'
 import t from 'tap'
-import { BUCKETS } from '../../env/index.js'
-import { memorySource } from './byte-source.js'
-import { snapshotProblem } from './snapshot-problem.js'
-import { planSnapshotFile } from './snapshot-file.js'
+import { BUCKETS } from '../../env/index.ts'
+import { memorySource } from './byte-source.ts'
+import { snapshotProblem } from './snapshot-problem.ts'
+import { planSnapshotFile } from './snapshot-file.ts'
 
 const HASH_BYTES = 32
 

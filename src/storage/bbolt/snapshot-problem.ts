@@ -1,9 +1,9 @@
 // Tells an operator why a file is not a whole snapshot: by its size, its first bytes, and the size that the database
 // states.
 
-import type { ByteSource } from './byte-source.js'
-import { declaredDatabaseBytes } from './reader.js'
-import { SECTOR_BYTES, TRAILER_BYTES } from './trailer.js'
+import type { ByteSource } from './byte-source.ts'
+import { declaredDatabaseBytes } from './reader.ts'
+import { SECTOR_BYTES, TRAILER_BYTES } from './trailer.ts'
 
 /** First bytes of compressed files and archives. */
 const FORMATS: readonly (readonly [name: string, start: string, at?: number])[] = [

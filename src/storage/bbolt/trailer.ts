@@ -1,8 +1,8 @@
 // The trailer of a saved snapshot: the SHA-256 of the database, whose size is a multiple of 512.
 
 import { createHash } from 'node:crypto'
-import { equalBytes } from '../../base/index.js'
-import type { ByteSource } from './byte-source.js'
+import { equalBytes } from '../../base/index.ts'
+import type { ByteSource } from './byte-source.ts'
 
 export const TRAILER_BYTES = 32
 export const SECTOR_BYTES = 512

@@ -5,7 +5,7 @@
 // the number of keys. Pages are filled; a row larger than a page gets its own, with overflow. A full branch is written
 // only once two more children are waiting: bbolt panics when it merges pages under a branch with a single child.
 
-import { ELEMENT_BYTES, KEY_BYTES_MAX, PAGE_HEADER_BYTES, VALUE_BYTES_MAX } from './format.js'
+import { ELEMENT_BYTES, KEY_BYTES_MAX, PAGE_HEADER_BYTES, VALUE_BYTES_MAX } from './format.ts'
 
 export interface PageSink {
   /** Emits the next page: a leaf with the first `count` rows that are not in a page yet. */

@@ -1,14 +1,14 @@
 import { createHash } from 'node:crypto'
 import t from 'tap'
-import { seededRandom, type SeededRandom } from '#support/base.js'
-import { BUCKETS } from '../../env/index.js'
-import { memorySource } from './byte-source.js'
-import type { LeafRow } from './page.js'
-import { DatabaseSizer, planDatabase } from './plan.js'
-import { BboltReader } from './reader.js'
-import { bucketsOf, type Content, readContent, readPlainly, rowLines, writeContent } from '#support/storage/bbolt.js'
-import { openSnapshot, withSha256 } from './trailer.js'
-import { RowsChanged, writeDatabase } from './writer.js'
+import { seededRandom, type SeededRandom } from '#support/base.ts'
+import { BUCKETS } from '../../env/index.ts'
+import { memorySource } from './byte-source.ts'
+import type { LeafRow } from './page.ts'
+import { DatabaseSizer, planDatabase } from './plan.ts'
+import { BboltReader } from './reader.ts'
+import { bucketsOf, type Content, readContent, readPlainly, rowLines, writeContent } from '#support/storage/bbolt.ts'
+import { openSnapshot, withSha256 } from './trailer.ts'
+import { RowsChanged, writeDatabase } from './writer.ts'
 
 const row = (key: string, value = ''): LeafRow => ({ key: Buffer.from(key), value: Buffer.from(value) })
 const open = (bytes: Uint8Array): Promise<BboltReader> => BboltReader.open(memorySource('test.db', bytes))

@@ -3,12 +3,12 @@
 //   page 0, 1  metas      2  free list, empty      3...  the buckets' trees, each with its root last, then the
 //                                                         tree of buckets
 
-import { compareBytes, copyBytes, EMPTY_BYTES } from '../../base/index.js'
-import { BUCKET_FLAG, BUCKET_HEADER_BYTES, encodeMeta, encodePageHeader, PageFlag, toDataView } from './format.js'
-import type { LeafRow } from './page.js'
-import { type ChildPage, encodeBranch, encodeLeaf, PageOutput } from './page-writer.js'
-import { type BucketPlan, type BucketRows, type DatabasePlan, FREELIST_PAGE, inlineBytes } from './plan.js'
-import { type PageSink, TreeShape } from './tree-shape.js'
+import { compareBytes, copyBytes, EMPTY_BYTES } from '../../base/index.ts'
+import { BUCKET_FLAG, BUCKET_HEADER_BYTES, encodeMeta, encodePageHeader, PageFlag, toDataView } from './format.ts'
+import type { LeafRow } from './page.ts'
+import { type ChildPage, encodeBranch, encodeLeaf, PageOutput } from './page-writer.ts'
+import { type BucketPlan, type BucketRows, type DatabasePlan, FREELIST_PAGE, inlineBytes } from './plan.ts'
+import { type PageSink, TreeShape } from './tree-shape.ts'
 
 const CHUNK_BYTES = 64 * 1024
 /**

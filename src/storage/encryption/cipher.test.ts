@@ -1,8 +1,8 @@
 import { hkdfSync, webcrypto } from 'node:crypto'
 import t from 'tap'
-import { throws } from '#support/match.js'
-import { Cipher } from './cipher.js'
-import { testKey } from '#support/storage/encryption.js'
+import { throws } from '#support/match.ts'
+import { Cipher } from './cipher.ts'
+import { testKey } from '#support/storage/encryption.ts'
 
 const [A, B] = [testKey('a'), testKey('b')]
 const PLAIN = Buffer.from('a secret value')

@@ -17,8 +17,8 @@
 
 import { type KeyObject, createCipheriv, createDecipheriv, createSecretKey, hkdfSync, randomBytes } from 'node:crypto'
 import { crc32c } from '@node-rs/crc32'
-import { EMPTY_BYTES, equalBytes, keyFromByteRange, quote } from '../../base/index.js'
-import { KeyRefused, SEALED_MAGIC, type Sealer } from '../../env/index.js'
+import { EMPTY_BYTES, equalBytes, keyFromByteRange, quote } from '../../base/index.ts'
+import { KeyRefused, SEALED_MAGIC, type Sealer } from '../../env/index.ts'
 
 export const KEY_BYTES = 32
 

@@ -13,7 +13,7 @@ import {
   type Sealer,
   isSealed,
   replaceFile,
-} from '../../env/index.js'
+} from '../../env/index.ts'
 import {
   type ByteSource,
   damagedDataDirs,
@@ -23,8 +23,8 @@ import {
   isOwnPath,
   replaceOutput,
   withSource,
-} from '../index.js'
-import { isSealedFile, openSealedFile, sealChunks } from './sealed-file.js'
+} from '../index.ts'
+import { isSealedFile, openSealedFile, sealChunks } from './sealed-file.ts'
 
 const UNFINISHED = '.sealing'
 const CHUNK_BYTES = 1024 * 1024

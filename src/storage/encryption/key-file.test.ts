@@ -1,9 +1,9 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { throws } from '#support/match.js'
-import { KeyRefused } from '../../env/index.js'
-import { parseKeyFile } from './key-file.js'
-import { keyFileText, testKey } from '#support/storage/encryption.js'
+import { seededRandom } from '#support/base.ts'
+import { throws } from '#support/match.ts'
+import { KeyRefused } from '../../env/index.ts'
+import { parseKeyFile } from './key-file.ts'
+import { keyFileText, testKey } from '#support/storage/encryption.ts'
 
 const KEYS = [testKey('a'), testKey('2026-01.b')] as const
 const TEXT = keyFileText(...KEYS)

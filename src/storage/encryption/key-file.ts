@@ -1,9 +1,9 @@
 // The operator's key file: a line `ID: KEY` for each key, with quotes or without. Errors never quote a line, since it
 // may hold a key.
 
-import { decodeStrictly, equalBytes, errorText, linesOf } from '../../base/index.js'
-import { type Clock, type FileSystem, KeyRefused, type Logger, type Metrics } from '../../env/index.js'
-import type { SecretKey } from './cipher.js'
+import { decodeStrictly, equalBytes, errorText, linesOf } from '../../base/index.ts'
+import { type Clock, type FileSystem, KeyRefused, type Logger, type Metrics } from '../../env/index.ts'
+import type { SecretKey } from './cipher.ts'
 
 /** Limits of the key file. If it exceeds one, a start fails, and a running process keeps its current keys. */
 const FILE_BYTES_MAX = 64 * 1024

@@ -10,9 +10,9 @@
 // (old-data-keys.ts).
 
 import { randomBytes } from 'node:crypto'
-import { SerialQueue, copyBytes, equalBytes, invariant } from '../../base/index.js'
-import { type FileSystem, KeyRefused, type Sealer } from '../../env/index.js'
-import { ENCRYPTION_GUARD, KEYRING_FILES, isEncrypted, writeTextAtomically } from '../index.js'
+import { SerialQueue, copyBytes, equalBytes, invariant } from '../../base/index.ts'
+import { type FileSystem, KeyRefused, type Sealer } from '../../env/index.ts'
+import { ENCRYPTION_GUARD, KEYRING_FILES, isEncrypted, writeTextAtomically } from '../index.ts'
 import {
   Cipher,
   KEY_BYTES,
@@ -22,7 +22,7 @@ import {
   isSealedBy,
   keyIdOf,
   describeMissingKey,
-} from './cipher.js'
+} from './cipher.ts'
 
 const CONTEXT = Buffer.from('keyring')
 const GUARD_TEXT =

@@ -8,14 +8,14 @@
 //
 // Only the process that has the store open changes an existing keyring.
 
-import type { Index } from '../../base/index.js'
-import type { LabelledMetrics } from '../../env/index.js'
-import { sealLog, withSource } from '../index.js'
-import { type MemberDirectories, sealOrReportPlainFiles, keptFiles, sealKeptFiles } from './kept-files.js'
-import { type KeyWatchParts, watchKeyFile, readKeyFile } from './key-file.js'
-import { Keyring } from './keyring.js'
-import { OldDataKeys } from './old-data-keys.js'
-import { type SealedFileSystem, sealedFileSystem } from './sealed-file-system.js'
+import type { Index } from '../../base/index.ts'
+import type { LabelledMetrics } from '../../env/index.ts'
+import { sealLog, withSource } from '../index.ts'
+import { type MemberDirectories, sealOrReportPlainFiles, keptFiles, sealKeptFiles } from './kept-files.ts'
+import { type KeyWatchParts, watchKeyFile, readKeyFile } from './key-file.ts'
+import { Keyring } from './keyring.ts'
+import { OldDataKeys } from './old-data-keys.ts'
+import { type SealedFileSystem, sealedFileSystem } from './sealed-file-system.ts'
 
 const CHECK_EVERY_MS = 1000
 

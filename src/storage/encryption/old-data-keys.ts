@@ -8,12 +8,12 @@
 // protected by the messages written before it (space.test.ts).
 
 import { basename } from 'node:path'
-import { equalBytes } from '../../base/index.js'
-import { type FileSystem, type Logger, STORE_DIRECTORIES } from '../../env/index.js'
-import { damagedDataDirs, withSource } from '../index.js'
-import type { MemberDirectories } from './kept-files.js'
-import type { Keyring } from './keyring.js'
-import { isSealedFile } from './sealed-file.js'
+import { equalBytes } from '../../base/index.ts'
+import { type FileSystem, type Logger, STORE_DIRECTORIES } from '../../env/index.ts'
+import { damagedDataDirs, withSource } from '../index.ts'
+import type { MemberDirectories } from './kept-files.ts'
+import type { Keyring } from './keyring.ts'
+import { isSealedFile } from './sealed-file.ts'
 
 const PIECE_BYTES = 1024 * 1024
 const LEVELDB_FILE = /^\d+\.(?:ldb|sst|log)(?:\.broken)?$/

@@ -1,11 +1,11 @@
 import { linkSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { nodeFileSystem } from '../../host/index.js'
-import { temporaryDirectory } from '#support/host.js'
-import { Cipher } from './cipher.js'
-import { sealedFileSystem } from './sealed-file-system.js'
-import { testKey } from '#support/storage/encryption.js'
+import { nodeFileSystem } from '../../host/index.ts'
+import { temporaryDirectory } from '#support/host.ts'
+import { Cipher } from './cipher.ts'
+import { sealedFileSystem } from './sealed-file-system.ts'
+import { testKey } from '#support/storage/encryption.ts'
 
 t.test('an encrypted database refuses the operations that would treat its stored bytes as plain', async (t) => {
   const fs = sealedFileSystem(nodeFileSystem(), new Cipher([testKey('a')]))

@@ -1,10 +1,10 @@
 // The file system of an encrypted member. It transparently encrypts etcd database files, whether restored, received
 // from a leader, or read from an archive. The WAL and the store encrypt their own records, with its `sealer`.
 
-import { invariant } from '../../base/index.js'
-import type { FileHandle, FileSystem, Sealer } from '../../env/index.js'
-import { type ByteSource, fileSource } from '../index.js'
-import { FileSealer, isSealedFile, openSealedFile } from './sealed-file.js'
+import { invariant } from '../../base/index.ts'
+import type { FileHandle, FileSystem, Sealer } from '../../env/index.ts'
+import { type ByteSource, fileSource } from '../index.ts'
+import { FileSealer, isSealedFile, openSealedFile } from './sealed-file.ts'
 
 export type SealedFileSystem = FileSystem & { readonly sealer: Sealer }
 

@@ -1,10 +1,10 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { rejects } from '#support/match.js'
-import { memorySource } from '../index.js'
-import { Cipher } from './cipher.js'
-import { BLOCK_BYTES, FileSealer, openSealedFile } from './sealed-file.js'
-import { testKey } from '#support/storage/encryption.js'
+import { seededRandom } from '#support/base.ts'
+import { rejects } from '#support/match.ts'
+import { memorySource } from '../index.ts'
+import { Cipher } from './cipher.ts'
+import { BLOCK_BYTES, FileSealer, openSealedFile } from './sealed-file.ts'
+import { testKey } from '#support/storage/encryption.ts'
 
 const cipher = new Cipher([testKey('a')])
 const { below } = seededRandom()

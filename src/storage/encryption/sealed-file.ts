@@ -8,10 +8,10 @@
 // truncated file is detected because it lacks the short last block.
 
 import { randomBytes } from 'node:crypto'
-import { EMPTY_BYTES, concatBytes, copyBytes, equalBytes } from '../../base/index.js'
-import type { Sealer } from '../../env/index.js'
-import { BboltCorrupt, type ByteSource } from '../index.js'
-import { keyIdOf, sealOverheadBytes } from './cipher.js'
+import { EMPTY_BYTES, concatBytes, copyBytes, equalBytes } from '../../base/index.ts'
+import type { Sealer } from '../../env/index.ts'
+import { BboltCorrupt, type ByteSource } from '../index.ts'
+import { keyIdOf, sealOverheadBytes } from './cipher.ts'
 
 const MARK = Buffer.from('quorate sealed 1')
 const HEAD_BYTES = 32

@@ -20,11 +20,11 @@ import {
   putVarint,
   term,
   varintSize,
-} from '../../base/index.js'
-import type { LogConfState, LogEntry, LogHardState } from '../../env/index.js'
-import { MalformedMessage, etcdserverpb, messageOf, quoratepeer, raftpb, walpb } from '../../proto/index.js'
-import { MalformedRecord } from './errors.js'
-import { FieldReader, putVarintOfId, varintSizeOfId } from './protobuf.js'
+} from '../../base/index.ts'
+import type { LogConfState, LogEntry, LogHardState } from '../../env/index.ts'
+import { MalformedMessage, etcdserverpb, messageOf, quoratepeer, raftpb, walpb } from '../../proto/index.ts'
+import { MalformedRecord } from './errors.ts'
+import { FieldReader, putVarintOfId, varintSizeOfId } from './protobuf.ts'
 
 export interface Metadata {
   readonly memberId: MemberId

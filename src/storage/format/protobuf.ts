@@ -1,7 +1,7 @@
 // Protobuf primitives of log records, entries and hard states. Separate from proto/, which reads leniently and writes
 // into buffers of its own: these write directly into the batch buffer and read strictly (see messages.ts).
 
-import { MalformedRecord } from './errors.js'
+import { MalformedRecord } from './errors.ts'
 
 const WIRE_VARINT = 0
 const WIRE_BYTES = 2

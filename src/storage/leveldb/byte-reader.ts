@@ -1,6 +1,6 @@
 // Reads the variable-length numbers of LevelDB's files.
 
-import { readVarint } from '../../base/index.js'
+import { readVarint } from '../../base/index.ts'
 
 /** Thrown when bytes do not have the expected format. */
 export class MalformedFile extends Error {

@@ -1,8 +1,8 @@
 // A lock on a store's directory. Unlike LevelDB's own lock, it lasts while LevelDB is closed to be reopened.
 
 import { mkdir, realpath } from 'node:fs/promises'
-import { type FileLock, FileLocked, type FileSystem } from '../../env/index.js'
-import { BackendLocked } from './level-backend.js'
+import { type FileLock, FileLocked, type FileSystem } from '../../env/index.ts'
+import { BackendLocked } from './level-backend.ts'
 
 /** Real paths of the directories that this process has locked, or is locking. */
 const LOCKED_HERE = new Set<string>()

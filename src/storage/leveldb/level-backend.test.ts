@@ -14,12 +14,12 @@ import { join } from 'node:path'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { type BackendRow, type Bucket, BUCKETS } from '../../env/index.js'
-import { temporaryDirectory } from '#support/host.js'
-import { BackendLocked, BackendNotOpened, LevelBackend } from './level-backend.js'
-import { lacks } from '#support/host/platform.js'
-import { rejects } from '#support/match.js'
+import { seededRandom } from '#support/base.ts'
+import { type BackendRow, type Bucket, BUCKETS } from '../../env/index.ts'
+import { temporaryDirectory } from '#support/host.ts'
+import { BackendLocked, BackendNotOpened, LevelBackend } from './level-backend.ts'
+import { lacks } from '#support/host/platform.ts'
+import { rejects } from '#support/match.ts'
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1')
 const text = (row: Uint8Array | undefined): string | undefined =>
@@ -165,7 +165,7 @@ t.test('reclaiming returns the space of deleted rows to the file system', async 
 
 /** Opens the store in another process and returns its output. */
 const openElsewhere = async (path: string): Promise<string> => {
-  const door = new URL('./level-backend.js', import.meta.url).href
+  const door = new URL('./level-backend.ts', import.meta.url).href
   const script = `import(${JSON.stringify(door)}).then(({ LevelBackend }) => LevelBackend.open(${JSON.stringify(path)}))
     .then(() => console.log('opened'), (error) => console.log(error.name))`
   const child = spawn(process.execPath, ['-e', script], { stdio: ['ignore', 'pipe', 'inherit'] })

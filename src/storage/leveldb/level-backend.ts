@@ -4,7 +4,7 @@
 import { mkdir, readdir, realpath, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ClassicLevel } from 'classic-level'
-import { EMPTY_BYTES, SerialQueue } from '../../base/index.js'
+import { EMPTY_BYTES, SerialQueue } from '../../base/index.ts'
 import {
   type Backend,
   type BackendRow,
@@ -13,8 +13,8 @@ import {
   type Bucket,
   BUCKETS,
   type NeededFile,
-} from '../../env/index.js'
-import { fileStem, manifestIn } from './level-files.js'
+} from '../../env/index.ts'
+import { fileStem, manifestIn } from './level-files.ts'
 import {
   BucketView,
   type KeyRange,
@@ -23,10 +23,10 @@ import {
   type RowIterator,
   slicesOf,
   STEP_BYTES,
-} from './level-reads.js'
-import { PrivateFiles } from './private-files.js'
-import { removeCopy } from './split-rows.js'
-import { checkStore, type StoreRepair, verifyTables } from './store-check.js'
+} from './level-reads.ts'
+import { PrivateFiles } from './private-files.ts'
+import { removeCopy } from './split-rows.ts'
+import { checkStore, type StoreRepair, verifyTables } from './store-check.ts'
 
 /**
  * Thrown when another process, or another instance in this one, has the store open. The caller may wait and try again.

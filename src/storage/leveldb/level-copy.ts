@@ -4,9 +4,9 @@
 import { mkdir, mkdtemp, readdir, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
-import type { Backend } from '../../env/index.js'
-import { LevelBackend } from './level-backend.js'
-import { copyWhole, linkOrCopyTable } from './level-files.js'
+import type { Backend } from '../../env/index.ts'
+import { LevelBackend } from './level-backend.ts'
+import { copyWhole, linkOrCopyTable } from './level-files.ts'
 
 const TABLE = /^\d+\.(?:ldb|sst)$/
 const REWRITTEN = /^(?:CURRENT|MANIFEST-\d+|\d+\.log)$/

@@ -6,7 +6,7 @@ import {
   type FileSystem,
   STORE_DIRECTORIES,
   type StoreDirectory,
-} from '../../env/index.js'
+} from '../../env/index.ts'
 
 /** `open` opens the store in an existing directory. `memberDirectory` must exist. */
 export const levelDirectories = (

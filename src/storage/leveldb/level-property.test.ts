@@ -3,11 +3,11 @@
 // Keys are long, so that a few rows fill several tables, and a table often ends with a deletion.
 import { rmSync } from 'node:fs'
 import t from 'tap'
-import { forSeeds, type SeededRandom, seedsToRun } from '#support/base.js'
-import { temporaryDirectory } from '#support/host.js'
-import { EMPTY_BYTES } from '../../base/index.js'
-import type { BackendSlice } from '../../env/index.js'
-import { LevelBackend } from './level-backend.js'
+import { forSeeds, type SeededRandom, seedsToRun } from '#support/base.ts'
+import { temporaryDirectory } from '#support/host.ts'
+import { EMPTY_BYTES } from '../../base/index.ts'
+import type { BackendSlice } from '../../env/index.ts'
+import { LevelBackend } from './level-backend.ts'
 
 const KEYS = 12
 const KEY_BYTES = 512 * 1024

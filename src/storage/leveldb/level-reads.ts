@@ -13,8 +13,8 @@
 // Rejected: a view that copies all rows. It grows with the leases, and commits would wait for the whole copy.
 
 import type { ClassicLevel } from 'classic-level'
-import { compareBytes, copyBytes, SerialQueue } from '../../base/index.js'
-import type { BackendSlice } from '../../env/index.js'
+import { compareBytes, copyBytes, SerialQueue } from '../../base/index.ts'
+import type { BackendSlice } from '../../env/index.ts'
 
 export type Level = ClassicLevel<Uint8Array, Uint8Array>
 type Entry = [key: Uint8Array, value: Uint8Array]

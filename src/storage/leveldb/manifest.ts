@@ -6,9 +6,9 @@
 //   2 log: number               5 compaction pointer: level, text     9 previous log: number
 //   3 next file: number         6 removed table: level, number
 
-import { concatBytes } from '../../base/index.js'
-import { ByteReader, MalformedFile } from './byte-reader.js'
-import { fileOfRecord, visitRecords } from './record-log.js'
+import { concatBytes } from '../../base/index.ts'
+import { ByteReader, MalformedFile } from './byte-reader.ts'
+import { fileOfRecord, visitRecords } from './record-log.ts'
 
 export interface Table {
   readonly level: number

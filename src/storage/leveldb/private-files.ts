@@ -5,7 +5,7 @@
 import { type FSWatcher, watch } from 'node:fs'
 import { chmod, lstat, readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { modeWithoutOthers } from '../../env/index.js'
+import { modeWithoutOthers } from '../../env/index.ts'
 
 /** Recognises LevelDB's files, and those that a repair adds (store-check.ts). */
 export const isLevelFile = (name: string): boolean =>

@@ -10,7 +10,7 @@
 // processes out. So LevelDB is never reopened without that lock, nor on NFS, where the lock does not stop other hosts.
 
 import { crc32c } from '@node-rs/crc32'
-import { EMPTY_BYTES, SerialQueue, equalBytes } from '../../base/index.js'
+import { EMPTY_BYTES, SerialQueue, equalBytes } from '../../base/index.ts'
 import {
   type Backend,
   type BackendRow,
@@ -22,10 +22,10 @@ import {
   type FileSystem,
   type NeededFile,
   isDiskFull,
-} from '../../env/index.js'
-import { lockDirectory } from './directory-lock.js'
-import { LevelBackend, type LevelBackendOptions } from './level-backend.js'
-import { checkStore } from './store-check.js'
+} from '../../env/index.ts'
+import { lockDirectory } from './directory-lock.ts'
+import { LevelBackend, type LevelBackendOptions } from './level-backend.ts'
+import { checkStore } from './store-check.ts'
 
 const SYNCS_MAX = 1000
 

@@ -8,7 +8,7 @@
 //   2  copy: length - 1 in six bits, distance in two bytes
 //   3  copy: length - 1 in six bits, distance in four bytes
 
-import { ByteReader, MalformedFile } from './byte-reader.js'
+import { ByteReader, MalformedFile } from './byte-reader.ts'
 
 /** Longer results are refused before memory is allocated for them. */
 const RESULT_BYTES_MAX = 64 * 1024 * 1024

@@ -15,10 +15,10 @@
 import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { ClassicLevel } from 'classic-level'
-import { errorText, keyOf } from '../../base/index.js'
-import { isDiskFull } from '../../env/index.js'
-import { copyWhole, fileStem, linkOrCopyTable, manifestIn, syncDirectory } from './level-files.js'
-import { manifestWithOneLevel, readManifest, type StoreFiles, type Table } from './manifest.js'
+import { errorText, keyOf } from '../../base/index.ts'
+import { isDiskFull } from '../../env/index.ts'
+import { copyWhole, fileStem, linkOrCopyTable, manifestIn, syncDirectory } from './level-files.ts'
+import { manifestWithOneLevel, readManifest, type StoreFiles, type Table } from './manifest.ts'
 
 /** Work directory of the repair. Opening a store deletes it, so it has a name that no operator would choose. */
 export const COPY_DIRECTORY = 'rejoined-rows.tmp'

@@ -14,11 +14,11 @@ import {
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
-import { runSeed, seededRandom, type SeededRandom } from '#support/base.js'
-import { type BackendRow, type Bucket, BUCKETS, StoreFileCorrupt } from '../../env/index.js'
-import { temporaryDirectory } from '#support/host.js'
-import { BackendNotOpened, LevelBackend } from './level-backend.js'
-import { readRecordLog } from './record-log.js'
+import { runSeed, seededRandom, type SeededRandom } from '#support/base.ts'
+import { type BackendRow, type Bucket, BUCKETS, StoreFileCorrupt } from '../../env/index.ts'
+import { temporaryDirectory } from '#support/host.ts'
+import { BackendNotOpened, LevelBackend } from './level-backend.ts'
+import { readRecordLog } from './record-log.ts'
 
 const SEED = runSeed()
 const FLIPS = Number(process.env['FLIPS'] ?? 250)

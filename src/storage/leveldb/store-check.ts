@@ -9,14 +9,14 @@
 
 import { open, readdir, readFile, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { concatBytes, errorCode, poison } from '../../base/index.js'
-import { StoreFileCorrupt } from '../../env/index.js'
-import { MalformedFile } from './byte-reader.js'
-import { fileStem, syncDirectory, writeDurably } from './level-files.js'
-import { readManifest, type StoreFiles } from './manifest.js'
-import { type LogRecord, readRecordLog } from './record-log.js'
-import { hasSplitRow, repairSplitRows } from './split-rows.js'
-import { checkTableSteps } from './table-file.js'
+import { concatBytes, errorCode, poison } from '../../base/index.ts'
+import { StoreFileCorrupt } from '../../env/index.ts'
+import { MalformedFile } from './byte-reader.ts'
+import { fileStem, syncDirectory, writeDurably } from './level-files.ts'
+import { readManifest, type StoreFiles } from './manifest.ts'
+import { type LogRecord, readRecordLog } from './record-log.ts'
+import { hasSplitRow, repairSplitRows } from './split-rows.ts'
+import { checkTableSteps } from './table-file.ts'
 
 /** A repair of a store's files. Repairing LevelDB's log drops batches, and so returns the store to an earlier state. */
 export interface StoreRepair {

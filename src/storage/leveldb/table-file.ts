@@ -10,9 +10,9 @@
 //            value: handle of a block
 
 import { crc32c } from '@node-rs/crc32'
-import { ByteReader, MalformedFile } from './byte-reader.js'
-import { unmaskCrc } from './record-log.js'
-import { uncompress } from './snappy.js'
+import { ByteReader, MalformedFile } from './byte-reader.ts'
+import { unmaskCrc } from './record-log.ts'
+import { uncompress } from './snappy.ts'
 
 const FOOTER_BYTES = 48
 const MAGIC = 0xdb4775248b80fb57n

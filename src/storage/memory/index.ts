@@ -1,3 +1,3 @@
-export { MemoryDisk } from './memory-disk.js'
-export { MemoryLogs } from './memory-log.js'
-export { MemoryStores } from './memory-stores.js'
+export { MemoryDisk } from './memory-disk.ts'
+export { MemoryLogs } from './memory-log.ts'
+export { MemoryStores } from './memory-stores.ts'

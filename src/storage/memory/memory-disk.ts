@@ -1,6 +1,6 @@
 // Simulated write latency of storage in memory: none, unless a test sets a delay.
 
-import { type Clock, sleep } from '../../env/index.js'
+import { type Clock, sleep } from '../../env/index.ts'
 
 const AT_ONCE = Promise.resolve()
 

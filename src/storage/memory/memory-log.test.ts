@@ -1,9 +1,9 @@
 import t from 'tap'
-import { NO_MEMBER, clusterId, index, memberId, term } from '../../base/index.js'
-import { type LogEntry, WalFailed } from '../../env/index.js'
-import { HandClock } from '#support/env.js'
-import { MemoryDisk } from './memory-disk.js'
-import { MemoryLogs } from './memory-log.js'
+import { NO_MEMBER, clusterId, index, memberId, term } from '../../base/index.ts'
+import { type LogEntry, WalFailed } from '../../env/index.ts'
+import { HandClock } from '#support/env.ts'
+import { MemoryDisk } from './memory-disk.ts'
+import { MemoryLogs } from './memory-log.ts'
 
 const entry = (at: number, entryTerm: number): LogEntry => ({
   type: 0,

@@ -1,6 +1,6 @@
 // A log in memory, for members without a disk. It survives a restart of the member within the same process.
 
-import { type Index, NO_INDEX, NO_MEMBER, NO_TERM } from '../../base/index.js'
+import { type Index, NO_INDEX, NO_MEMBER, NO_TERM } from '../../base/index.ts'
 import {
   type LogEntry,
   type LogHardState,
@@ -9,9 +9,9 @@ import {
   type LogStorage,
   type RecoveredLog,
   WalFailed,
-} from '../../env/index.js'
-import type { Metadata } from '../format/messages.js'
-import type { MemoryDisk } from './memory-disk.js'
+} from '../../env/index.ts'
+import type { Metadata } from '../format/messages.ts'
+import type { MemoryDisk } from './memory-disk.ts'
 
 /** Maximum number of entries that one `read` returns. */
 const READ_ENTRIES = 1024

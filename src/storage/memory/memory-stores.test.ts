@@ -1,7 +1,7 @@
 import t from 'tap'
-import { HandClock } from '#support/env.js'
-import { MemoryDisk } from './memory-disk.js'
-import { MemoryStores } from './memory-stores.js'
+import { HandClock } from '#support/env.ts'
+import { MemoryDisk } from './memory-disk.ts'
+import { MemoryStores } from './memory-stores.ts'
 
 const key = Buffer.from('key')
 

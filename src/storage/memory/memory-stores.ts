@@ -1,8 +1,8 @@
 // In-memory stand-ins for a member's two store directories. They survive a stop, so that the member can be restarted.
 
-import type { Backend, BackendDirectories, StoreDirectory } from '../../env/index.js'
-import { VolatileBackend } from './volatile-backend.js'
-import type { MemoryDisk } from './memory-disk.js'
+import type { Backend, BackendDirectories, StoreDirectory } from '../../env/index.ts'
+import { VolatileBackend } from './volatile-backend.ts'
+import type { MemoryDisk } from './memory-disk.ts'
 
 export class MemoryStores implements BackendDirectories {
   readonly #disk: MemoryDisk

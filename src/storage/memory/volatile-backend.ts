@@ -1,6 +1,6 @@
 // A backend in memory, for servers without a data directory: the same buckets as on disk, lost with the process.
 
-import { keyOf } from '../../base/index.js'
+import { keyOf } from '../../base/index.ts'
 import {
   type Backend,
   BUCKETS,
@@ -8,8 +8,8 @@ import {
   type BackendSlice,
   type BackendView,
   type Bucket,
-} from '../../env/index.js'
-import type { MemoryDisk } from './memory-disk.js'
+} from '../../env/index.ts'
+import type { MemoryDisk } from './memory-disk.ts'
 
 /** The values of a bucket, by their keys as Latin-1 strings. */
 type Rows = Map<string, Uint8Array>

@@ -1,13 +1,13 @@
 import { readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { index, term, type MemberId } from '../../base/index.js'
-import { silentLogger, type LogSnapshot } from '../../env/index.js'
-import { nodeFileSystem } from '../../host/index.js'
-import { temporaryDirectory } from '#support/host.js'
-import { WalCorrupt } from '../format/errors.js'
-import { listSnapFiles, loadSnapFile, purgeSnapFiles, readSnapFile, saveSnapFile } from './snap-directory.js'
-import { encodeSnapFile } from './snap-file.js'
+import { index, term, type MemberId } from '../../base/index.ts'
+import { silentLogger, type LogSnapshot } from '../../env/index.ts'
+import { nodeFileSystem } from '../../host/index.ts'
+import { temporaryDirectory } from '#support/host.ts'
+import { WalCorrupt } from '../format/errors.ts'
+import { listSnapFiles, loadSnapFile, purgeSnapFiles, readSnapFile, saveSnapFile } from './snap-directory.ts'
+import { encodeSnapFile } from './snap-file.ts'
 
 const fs = nodeFileSystem()
 

@@ -12,10 +12,10 @@ import {
   isSealed,
   replaceFile,
   sealerFor,
-} from '../../env/index.js'
-import { MalformedRecord, WalCorrupt } from '../format/errors.js'
-import { hex16 } from '../format/segment-name.js'
-import { decodeSnapFile, encodeSnapFile } from './snap-file.js'
+} from '../../env/index.ts'
+import { MalformedRecord, WalCorrupt } from '../format/errors.ts'
+import { hex16 } from '../format/segment-name.ts'
+import { decodeSnapFile, encodeSnapFile } from './snap-file.ts'
 
 const SEAL_CONTEXT = Buffer.from('snapshot of the log')
 

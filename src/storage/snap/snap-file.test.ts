@@ -1,8 +1,8 @@
 import t from 'tap'
-import { index, term, type MemberId } from '../../base/index.js'
-import type { LogSnapshot } from '../../env/index.js'
-import { MalformedRecord } from '../format/errors.js'
-import { decodeSnapFile, encodeSnapFile } from './snap-file.js'
+import { index, term, type MemberId } from '../../base/index.ts'
+import type { LogSnapshot } from '../../env/index.ts'
+import { MalformedRecord } from '../format/errors.ts'
+import { decodeSnapFile, encodeSnapFile } from './snap-file.ts'
 
 const snapshotAt = (at: number, data = 'data'): LogSnapshot => ({
   index: index(at),

@@ -2,10 +2,10 @@
 // { data=1 bytes, metadata=2 { conf_state=1, index=2 u64, term=3 u64 } }; crc is the CRC-32C of the Snapshot's bytes.
 
 import { crc32c } from '@node-rs/crc32'
-import type { LogSnapshot } from '../../env/index.js'
-import { raftpb, snappb } from '../../proto/index.js'
-import { MalformedRecord } from '../format/errors.js'
-import { confStateMessage, rethrowAsMalformedRecord } from '../format/messages.js'
+import type { LogSnapshot } from '../../env/index.ts'
+import { raftpb, snappb } from '../../proto/index.ts'
+import { MalformedRecord } from '../format/errors.ts'
+import { confStateMessage, rethrowAsMalformedRecord } from '../format/messages.ts'
 
 /** Encodes the content of a `.snap` file into a new buffer. */
 export const encodeSnapFile = ({ index, term, confState, data }: LogSnapshot): Uint8Array => {

@@ -1,7 +1,7 @@
 import t from 'tap'
-import { memberId } from '../../base/index.js'
-import { MalformedRecord } from '../format/errors.js'
-import { decodeV2Store, encodeV2Store } from './v2-store.js'
+import { memberId } from '../../base/index.ts'
+import { MalformedRecord } from '../format/errors.ts'
+import { decodeV2Store, encodeV2Store } from './v2-store.ts'
 
 t.test('the v2 store round-trips membership', async (t) => {
   const membership = {

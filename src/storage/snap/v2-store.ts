@@ -8,9 +8,9 @@
 //
 // Ids appear only in paths, as hex, so ordinary JSON parsing does not round them.
 
-import { type MemberId, hexId, isHexId, memberId } from '../../base/index.js'
-import type { MemberRecord } from '../../proto/index.js'
-import { MalformedRecord } from '../format/errors.js'
+import { type MemberId, hexId, isHexId, memberId } from '../../base/index.ts'
+import type { MemberRecord } from '../../proto/index.ts'
+import { MalformedRecord } from '../format/errors.ts'
 
 /** Membership as of the snapshot's index; members and removed ids in ascending order. */
 export interface SnapshotMembership {

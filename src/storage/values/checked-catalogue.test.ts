@@ -1,13 +1,13 @@
 import t from 'tap'
-import { type SeededRandom, seededRandom, seedsToRun } from '#support/base.js'
-import { MemoryBackend } from '#support/core/mvcc.js'
-import { HandClock } from '#support/env.js'
-import { rejects, throws } from '#support/match.js'
-import { EMPTY_BYTES } from '../../base/index.js'
-import { type Backend, type BackendRow, BUCKETS, type RowSource, StoreFileCorrupt } from '../../env/index.js'
-import { SEALED_STORE_KEY } from '../encrypted-directory.js'
-import { CheckedCatalogue, type CheckedCatalogueParts } from './checked-catalogue.js'
-import { VERSION_KEY } from './value-log.js'
+import { type SeededRandom, seededRandom, seedsToRun } from '#support/base.ts'
+import { MemoryBackend } from '#support/core/mvcc.ts'
+import { HandClock } from '#support/env.ts'
+import { rejects, throws } from '#support/match.ts'
+import { EMPTY_BYTES } from '../../base/index.ts'
+import { type Backend, type BackendRow, BUCKETS, type RowSource, StoreFileCorrupt } from '../../env/index.ts'
+import { SEALED_STORE_KEY } from '../encrypted-directory.ts'
+import { CheckedCatalogue, type CheckedCatalogueParts } from './checked-catalogue.ts'
+import { VERSION_KEY } from './value-log.ts'
 
 const FORMAT_2: BackendRow = { bucket: 'key', key: VERSION_KEY, value: Buffer.of(2) }
 const MARK: BackendRow = { bucket: 'meta', key: SEALED_STORE_KEY, value: Buffer.from('sealed') }

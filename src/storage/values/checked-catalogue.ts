@@ -17,7 +17,7 @@
 // (checked-catalogue.test.ts). So a crash needs no repair, and a member whose disk is full starts all the same.
 
 import { crc32c } from '@node-rs/crc32'
-import { EMPTY_BYTES, type Key, bufferOf, compareBytes, concatBytes, equalBytes, keyOf } from '../../base/index.js'
+import { EMPTY_BYTES, type Key, bufferOf, compareBytes, concatBytes, equalBytes, keyOf } from '../../base/index.ts'
 import {
   type Backend,
   type BackendRow,
@@ -31,11 +31,11 @@ import {
   StoreFileCorrupt,
   neededFilesOf,
   schedulerOf,
-} from '../../env/index.js'
-import { SEALED_STORE_KEY } from '../encrypted-directory.js'
-import type { Row } from './file-format.js'
-import { hasFormat1Rows } from './format-1.js'
-import { VERSION_KEY } from './value-log.js'
+} from '../../env/index.ts'
+import { SEALED_STORE_KEY } from '../encrypted-directory.ts'
+import type { Row } from './file-format.ts'
+import { hasFormat1Rows } from './format-1.ts'
+import { VERSION_KEY } from './value-log.ts'
 
 export const FORMAT_VERSION = 3
 

@@ -1,6 +1,6 @@
 // Sizes the steps of the store's background work by the disk space that they may take.
 
-import { DISK_USES } from '../../env/index.js'
+import { DISK_USES } from '../../env/index.ts'
 
 const { growth } = DISK_USES.upkeep
 

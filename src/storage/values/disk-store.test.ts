@@ -1,12 +1,12 @@
 import { linkSync, readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import '#support/poison.js'
-import { type Backend, type BackendRow, silentLogger } from '../../env/index.js'
-import { HandClock } from '#support/env.js'
-import { nodeFileSystem } from '../../host/index.js'
-import { temporaryDirectory } from '#support/host.js'
-import { openDiskStore } from './open-store.js'
+import '#support/poison.ts'
+import { type Backend, type BackendRow, silentLogger } from '../../env/index.ts'
+import { HandClock } from '#support/env.ts'
+import { nodeFileSystem } from '../../host/index.ts'
+import { temporaryDirectory } from '#support/host.ts'
+import { openDiskStore } from './open-store.ts'
 
 const MIB = 1024 * 1024
 

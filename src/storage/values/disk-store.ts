@@ -1,7 +1,7 @@
 // A member's store on disk: the bucket `key` in value files, everything else in the catalogue, which is a LevelDB in
 // the same directory (docs/internals/storage.md).
 
-import { EMPTY_BYTES, formatMs, keyOf } from '../../base/index.js'
+import { EMPTY_BYTES, formatMs, keyOf } from '../../base/index.ts'
 import {
   type Backend,
   type BackendRow,
@@ -17,20 +17,20 @@ import {
   StoreFileCorrupt,
   type BufferAllocator,
   neededFilesOf,
-} from '../../env/index.js'
-import type { ReopeningOptions } from '../leveldb/index.js'
-import { CheckedCatalogue, FORMAT_VERSION } from './checked-catalogue.js'
-import { UpkeepSpaceMeter } from './disk-room.js'
-import { FetchQueue } from './fetch-queue.js'
-import { HEAD_BYTES, type HintExtractor } from './file-format.js'
-import { readFormat1, removeOldRows, upgrade } from './format-1.js'
-import { withFullSync } from './full-sync.js'
-import { ValueView } from './locators.js'
-import type { KeyRenewal } from './renewal.js'
-import { IncrementalSyncer } from './incremental-syncer.js'
-import { ValueFileUpkeep } from './upkeep.js'
-import type { ValueFile } from './value-file.js'
-import { ValueLog } from './value-log.js'
+} from '../../env/index.ts'
+import type { ReopeningOptions } from '../leveldb/index.ts'
+import { CheckedCatalogue, FORMAT_VERSION } from './checked-catalogue.ts'
+import { UpkeepSpaceMeter } from './disk-room.ts'
+import { FetchQueue } from './fetch-queue.ts'
+import { HEAD_BYTES, type HintExtractor } from './file-format.ts'
+import { readFormat1, removeOldRows, upgrade } from './format-1.ts'
+import { withFullSync } from './full-sync.ts'
+import { ValueView } from './locators.ts'
+import type { KeyRenewal } from './renewal.ts'
+import { IncrementalSyncer } from './incremental-syncer.ts'
+import { ValueFileUpkeep } from './upkeep.ts'
+import type { ValueFile } from './value-file.ts'
+import { ValueLog } from './value-log.ts'
 
 const FILE_BYTES = 64 * 1024 * 1024
 const SLICE_BYTES = 256 * 1024

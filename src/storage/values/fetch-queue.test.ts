@@ -1,7 +1,7 @@
 import t from 'tap'
-import { HandClock } from '#support/env.js'
-import { FetchQueue } from './fetch-queue.js'
-import type { ValueFile } from './value-file.js'
+import { HandClock } from '#support/env.ts'
+import { FetchQueue } from './fetch-queue.ts'
+import type { ValueFile } from './value-file.ts'
 
 /** A queue over a file without neighbouring records, whose reads take `latencyTurns`. */
 class Disk {

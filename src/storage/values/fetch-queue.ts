@@ -5,9 +5,9 @@
 // member. So the *window*, the limit of reads in flight, doubles while they all end within a turn, and halves
 // otherwise.
 
-import { copyBytes } from '../../base/index.js'
-import type { Clock, RowPart } from '../../env/index.js'
-import type { ValueFile } from './value-file.js'
+import { copyBytes } from '../../base/index.ts'
+import type { Clock, RowPart } from '../../env/index.ts'
+import type { ValueFile } from './value-file.ts'
 
 const WINDOW_MIN = 2
 /**

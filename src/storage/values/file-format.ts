@@ -20,7 +20,7 @@
 //           one bit for each record (bit i&7 of byte i>>3), set when it is deleted or replaced; missing bytes are zero
 
 import { crc32c } from '@node-rs/crc32'
-import { bufferOf, combineCrc } from '../../base/index.js'
+import { bufferOf, combineCrc } from '../../base/index.ts'
 
 export { bufferOf }
 

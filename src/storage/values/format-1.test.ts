@@ -1,7 +1,7 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { MalformedFile } from '../leveldb/byte-reader.js'
-import { decodeMetaRows } from './format-1.js'
+import { seededRandom } from '#support/base.ts'
+import { MalformedFile } from '../leveldb/byte-reader.ts'
+import { decodeMetaRows } from './format-1.ts'
 
 t.test('any bytes decode to rows that account for all of them, or are refused', async (t) => {
   const random = seededRandom()

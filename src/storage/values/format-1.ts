@@ -5,11 +5,11 @@
 //   key     17 bytes of a revision, 0xff, 8 bytes of a sequence number
 //   value   for each row of `meta`: u16 key length, key, u32 value length, value; big-endian
 
-import { compareBytes, EMPTY_BYTES, equalBytes } from '../../base/index.js'
-import type { Backend, BackendRow, BackendSlice, Bucket } from '../../env/index.js'
-import { ByteReader } from '../leveldb/byte-reader.js'
-import { bufferOf, type HintExtractor, type Row } from './file-format.js'
-import { FILE_ROW_PREFIX, type ValueLog } from './value-log.js'
+import { compareBytes, EMPTY_BYTES, equalBytes } from '../../base/index.ts'
+import type { Backend, BackendRow, BackendSlice, Bucket } from '../../env/index.ts'
+import { ByteReader } from '../leveldb/byte-reader.ts'
+import { bufferOf, type HintExtractor, type Row } from './file-format.ts'
+import { FILE_ROW_PREFIX, type ValueLog } from './value-log.ts'
 
 const SLICE_BYTES = 8 * 1024 * 1024
 

@@ -2,7 +2,7 @@
 // nothing stronger. A sync of Node.js (F_FULLFSYNC) empties that cache, so one follows each change of the catalogue.
 // A batch is then durable when `write` resolves, and only after that are the files that it made obsolete freed.
 
-import { type Backend, type FileSystem, neededFilesOf } from '../../env/index.js'
+import { type Backend, type FileSystem, neededFilesOf } from '../../env/index.ts'
 
 export function withFullSync(catalogue: Backend, fs: FileSystem, directory: string): Backend {
   const fully = async (change: Promise<void>): Promise<void> => {

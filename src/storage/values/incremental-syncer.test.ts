@@ -1,5 +1,5 @@
 import t from 'tap'
-import { IncrementalSyncer } from './incremental-syncer.js'
+import { IncrementalSyncer } from './incremental-syncer.ts'
 
 const MB = 1e6
 const BATCH_BYTES = 24 * MB

@@ -5,8 +5,8 @@
 // large ones. A *probe*, the sync of one byte, measures that fixed cost. Rejected: estimating it from the fastest
 // recent part. On a saturated disk the parts would then grow without end.
 
-import type { Clock, FileHandle } from '../../env/index.js'
-import { THRESHOLDS } from '../thresholds.js'
+import type { Clock, FileHandle } from '../../env/index.ts'
+import { THRESHOLDS } from '../thresholds.ts'
 
 /** Target duration of one sync, from which the size of the next part follows. A fast disk syncs a whole batch in it. */
 const PART_MS = 30

@@ -1,7 +1,7 @@
 import t from 'tap'
-import type { Key } from '../../base/index.js'
-import { seededRandom } from '#support/base.js'
-import { LocatorTable } from './locator-table.js'
+import type { Key } from '../../base/index.ts'
+import { seededRandom } from '#support/base.ts'
+import { LocatorTable } from './locator-table.ts'
 
 t.test('the table and its copies are like plain maps through any changes', async (t) => {
   const { below, chance, pick } = seededRandom()

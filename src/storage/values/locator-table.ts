@@ -8,7 +8,7 @@
 //
 // Copies share their pages, and the list of them, until one of the copies changes.
 
-import type { Key } from '../../base/index.js'
+import type { Key } from '../../base/index.ts'
 
 const KEY_SIZE_AT = 8
 const KEY_AT = 10

@@ -1,11 +1,11 @@
 // Maps the key of each live row to its *locator*: a value file and a record number. Views read the rows in key order.
 
-import { type Key, keyOf } from '../../base/index.js'
-import type { BackendSlice, BufferAllocator } from '../../env/index.js'
-import type { Row } from './file-format.js'
-import { LocatorTable } from './locator-table.js'
-import type { ValueFile } from './value-file.js'
-import { THRESHOLDS } from '../thresholds.js'
+import { type Key, keyOf } from '../../base/index.ts'
+import type { BackendSlice, BufferAllocator } from '../../env/index.ts'
+import type { Row } from './file-format.ts'
+import { LocatorTable } from './locator-table.ts'
+import type { ValueFile } from './value-file.ts'
+import { THRESHOLDS } from '../thresholds.ts'
 
 /** A locator is stored as one number: the file's number times this, plus the record's. No batch has so many rows. */
 const RECORDS_MAX = 2 ** 22

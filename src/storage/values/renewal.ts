@@ -1,9 +1,9 @@
 // Re-encrypts rows that have an older data key. Works on stored rows, below the encrypting layer (sealed-rows.ts).
 
-import { equalBytes } from '../../base/index.js'
-import { type Bucket, StoreFileCorrupt, schedulerOf } from '../../env/index.js'
-import { SEALED_STORE_KEY } from '../encrypted-directory.js'
-import type { Row } from './file-format.js'
+import { equalBytes } from '../../base/index.ts'
+import { type Bucket, StoreFileCorrupt, schedulerOf } from '../../env/index.ts'
+import { SEALED_STORE_KEY } from '../encrypted-directory.ts'
+import type { Row } from './file-format.ts'
 import {
   HINT_SEAL_CONTEXT,
   SEAL_ROW_COST_BYTES,
@@ -12,7 +12,7 @@ import {
   rowSealContext,
   joinLengthPrefixed,
   splitLengthPrefixed,
-} from './sealed-rows.js'
+} from './sealed-rows.ts'
 
 type KeyRenewalParts = Pick<SealedRowsParts, 'clock' | 'directory' | 'sealer'>
 

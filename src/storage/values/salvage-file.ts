@@ -15,7 +15,7 @@ import {
   keyEnd,
   readRecord,
   checksumSeedAt,
-} from './file-format.js'
+} from './file-format.ts'
 
 /** Keys of records are revisions: 8 bytes, `_`, 8 bytes, and one more for a list of dead revisions. */
 const KEY_BYTES = [17, 18]

@@ -1,12 +1,12 @@
 // Reads what is left of a store, plain or encrypted, for a salvage. Changes no file. Holds one value file in memory at
 // a time.
 
-import { EMPTY_BYTES, copyBytes, errorCode } from '../../base/index.js'
-import { type Backend, type Bucket, type FileHandle, KeyRefused, StoreFileCorrupt, sealerFor } from '../../env/index.js'
-import { SEALED_STORE_KEY } from '../encrypted-directory.js'
-import { BackendNotOpened, openLevelCopy } from '../leveldb/index.js'
-import { CheckedCatalogue } from './checked-catalogue.js'
-import type { DiskStoreOptions } from './disk-store.js'
+import { EMPTY_BYTES, copyBytes, errorCode } from '../../base/index.ts'
+import { type Backend, type Bucket, type FileHandle, KeyRefused, StoreFileCorrupt, sealerFor } from '../../env/index.ts'
+import { SEALED_STORE_KEY } from '../encrypted-directory.ts'
+import { BackendNotOpened, openLevelCopy } from '../leveldb/index.ts'
+import { CheckedCatalogue } from './checked-catalogue.ts'
+import type { DiskStoreOptions } from './disk-store.ts'
 import {
   type FileExtent,
   type Row,
@@ -16,13 +16,13 @@ import {
   readRecord,
   recordBytesOf,
   checksumSeedAt,
-} from './file-format.js'
-import { readFormat1 } from './format-1.js'
-import { type SalvagedRecordOrGap, salvageRecords } from './salvage-file.js'
-import { SealedRows, sealedHintOf } from './sealed-rows.js'
-import { fileNumberOf } from './value-file.js'
-import { FILE_ROW_PREFIX, VERSION_KEY } from './value-log.js'
-import { THRESHOLDS } from '../thresholds.js'
+} from './file-format.ts'
+import { readFormat1 } from './format-1.ts'
+import { type SalvagedRecordOrGap, salvageRecords } from './salvage-file.ts'
+import { SealedRows, sealedHintOf } from './sealed-rows.ts'
+import { fileNumberOf } from './value-file.ts'
+import { FILE_ROW_PREFIX, VERSION_KEY } from './value-log.ts'
+import { THRESHOLDS } from '../thresholds.ts'
 
 /** Size of a disk block. A read that fails is retried block by block, to save the readable ones. */
 const BLOCK_BYTES = 4096

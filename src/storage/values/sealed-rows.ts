@@ -12,7 +12,7 @@
 // is written first, and re-encrypted last (space-crash.test.ts).
 
 import { createHmac } from 'node:crypto'
-import { EMPTY_BYTES, SerialQueue, compareBytes, concatBytes, equalBytes } from '../../base/index.js'
+import { EMPTY_BYTES, SerialQueue, compareBytes, concatBytes, equalBytes } from '../../base/index.ts'
 import {
   type Backend,
   type BackendRow,
@@ -27,9 +27,9 @@ import {
   type BufferAllocator,
   fetchRow,
   schedulerOf,
-} from '../../env/index.js'
-import { SEALED_STORE_KEY } from '../encrypted-directory.js'
-import { type HintExtractor, type Row, bufferOf } from './file-format.js'
+} from '../../env/index.ts'
+import { SEALED_STORE_KEY } from '../encrypted-directory.ts'
+import { type HintExtractor, type Row, bufferOf } from './file-format.ts'
 
 const SIZE_BYTES = 4
 /** Authenticated context of a sealed hint. Part of the disk format. */

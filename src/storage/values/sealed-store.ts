@@ -8,12 +8,12 @@
 
 import { randomBytes } from 'node:crypto'
 import { dirname } from 'node:path'
-import { EMPTY_BYTES } from '../../base/index.js'
-import { type Backend, BUCKETS, StoreFileCorrupt, sealerFor } from '../../env/index.js'
-import { SEALED_STORE_KEY, finishSealing } from '../encrypted-directory.js'
-import { DiskStore, type DiskStoreOptions } from './disk-store.js'
-import { KeyRenewal } from './renewal.js'
-import { SealedRows, sealedHintOf } from './sealed-rows.js'
+import { EMPTY_BYTES } from '../../base/index.ts'
+import { type Backend, BUCKETS, StoreFileCorrupt, sealerFor } from '../../env/index.ts'
+import { SEALED_STORE_KEY, finishSealing } from '../encrypted-directory.ts'
+import { DiskStore, type DiskStoreOptions } from './disk-store.ts'
+import { KeyRenewal } from './renewal.ts'
+import { SealedRows, sealedHintOf } from './sealed-rows.ts'
 
 const NAMES_KEY_BYTES = 32
 const SLICE_BYTES = 8 * 1024 * 1024

@@ -1,14 +1,14 @@
 // Describes a store on disk from its catalogue, without upgrading it, encrypting it or reading a value file.
 
-import { EMPTY_BYTES, equalBytes } from '../../base/index.js'
-import type { Backend, FileSystem } from '../../env/index.js'
-import { SEALED_STORE_KEY } from '../encrypted-directory.js'
-import { CheckedCatalogue, FORMAT_VERSION } from './checked-catalogue.js'
-import type { DiskStoreOptions } from './disk-store.js'
-import { HEAD_BYTES, type Row, bufferOf, recordOrEntryEnd } from './file-format.js'
-import { surveyFormat1 } from './format-1.js'
-import { openCatalogue } from './open-store.js'
-import { SealedRows } from './sealed-rows.js'
+import { EMPTY_BYTES, equalBytes } from '../../base/index.ts'
+import type { Backend, FileSystem } from '../../env/index.ts'
+import { SEALED_STORE_KEY } from '../encrypted-directory.ts'
+import { CheckedCatalogue, FORMAT_VERSION } from './checked-catalogue.ts'
+import type { DiskStoreOptions } from './disk-store.ts'
+import { HEAD_BYTES, type Row, bufferOf, recordOrEntryEnd } from './file-format.ts'
+import { surveyFormat1 } from './format-1.ts'
+import { openCatalogue } from './open-store.ts'
+import { SealedRows } from './sealed-rows.ts'
 
 /** Number and size of the rows of revisions in a store or an etcd database, for estimating a new store's size. */
 export interface StoreRowTotals {

@@ -10,13 +10,13 @@
 // A file is emptied from its end. When its remaining records do not fit on the disk, or a move fails, the dead end is
 // truncated. So each step frees what the one before has taken, and a few MiB of free space suffice for any store.
 
-import { EMPTY_BYTES, SerialQueue, poison } from '../../base/index.js'
-import type { Clock, Logger, Timer } from '../../env/index.js'
-import type { UpkeepSpaceMeter, UpkeepSpace } from './disk-room.js'
-import type { KeyRenewal } from './renewal.js'
-import type { ValueFile } from './value-file.js'
-import type { MovedRow, ValueLog } from './value-log.js'
-import { THRESHOLDS } from '../thresholds.js'
+import { EMPTY_BYTES, SerialQueue, poison } from '../../base/index.ts'
+import type { Clock, Logger, Timer } from '../../env/index.ts'
+import type { UpkeepSpaceMeter, UpkeepSpace } from './disk-room.ts'
+import type { KeyRenewal } from './renewal.ts'
+import type { ValueFile } from './value-file.ts'
+import type { MovedRow, ValueLog } from './value-log.ts'
+import { THRESHOLDS } from '../thresholds.ts'
 
 /** Number of concurrent reads of a move, and of concurrent removals of files. */
 const PARALLEL = 2

@@ -4,14 +4,14 @@
 // Invariant: no byte that a hard-linked copy of the store needs is cut off (disk-store.test.ts).
 
 import { crc32c } from '@node-rs/crc32'
-import { EMPTY_BYTES, type Key, errorCode, keyOf, keyFromByteRange } from '../../base/index.js'
+import { EMPTY_BYTES, type Key, errorCode, keyOf, keyFromByteRange } from '../../base/index.ts'
 import {
   type FileHandle,
   type FileSystem,
   type Logger,
   StoreFileCorrupt,
   type BufferAllocator,
-} from '../../env/index.js'
+} from '../../env/index.ts'
 import {
   bufferOf,
   decodeFileRow,
@@ -31,9 +31,9 @@ import {
   recordBytesOf,
   type Row,
   checksumSeedAt,
-} from './file-format.js'
-import type { IncrementalSyncer } from './incremental-syncer.js'
-import { THRESHOLDS } from '../thresholds.js'
+} from './file-format.ts'
+import type { IncrementalSyncer } from './incremental-syncer.ts'
+import { THRESHOLDS } from '../thresholds.ts'
 
 export interface ValueFileParts {
   readonly fs: FileSystem

@@ -13,12 +13,12 @@
 //   26 times 0xff      the format row (checked-catalogue.ts). Releases of format 1 take it for a malformed row and
 //                      refuse to start; without it they would see a store without an applied index, and remove it.
 
-import { EMPTY_BYTES, type Key, SerialQueue, concatBytes, keyOf } from '../../base/index.js'
-import { type Backend, type BackendRow, type Bucket, type NeededFile } from '../../env/index.js'
-import { bufferOf, type Row } from './file-format.js'
-import { Locators } from './locators.js'
-import { fileNumberOf, ValueFile, type ValueFileParts } from './value-file.js'
-import { THRESHOLDS } from '../thresholds.js'
+import { EMPTY_BYTES, type Key, SerialQueue, concatBytes, keyOf } from '../../base/index.ts'
+import { type Backend, type BackendRow, type Bucket, type NeededFile } from '../../env/index.ts'
+import { bufferOf, type Row } from './file-format.ts'
+import { Locators } from './locators.ts'
+import { fileNumberOf, ValueFile, type ValueFileParts } from './value-file.ts'
+import { THRESHOLDS } from '../thresholds.ts'
 
 export const VERSION_KEY = new Uint8Array(26).fill(0xff)
 export const FILE_ROW_PREFIX = Uint8Array.of(0xfe)

@@ -1,12 +1,12 @@
 import { join } from 'node:path'
 import t from 'tap'
-import { type ClusterId, type MemberId, index, term } from '../../base/index.js'
-import { type LogEntry, silentLogger } from '../../env/index.js'
-import { nodeFileSystem } from '../../host/index.js'
-import { createWal, openWal } from './open.js'
-import type { Wal } from './wal.js'
-import { seededRandom } from '#support/base.js'
-import { temporaryDirectory } from '#support/host.js'
+import { type ClusterId, type MemberId, index, term } from '../../base/index.ts'
+import { type LogEntry, silentLogger } from '../../env/index.ts'
+import { nodeFileSystem } from '../../host/index.ts'
+import { createWal, openWal } from './open.ts'
+import type { Wal } from './wal.ts'
+import { seededRandom } from '#support/base.ts'
+import { temporaryDirectory } from '#support/host.ts'
 
 t.test(
   'reads the last version of each entry across spans and segments, also of one term and after a restart',

@@ -10,13 +10,13 @@
 //
 // Rejected: picking records by index and term. etcd's --force-new-cluster overwrites entries within a term.
 
-import type { FileSystem } from '../../env/index.js'
-import type { raftpb } from '../../proto/index.js'
-import { decodeEntry } from '../format/messages.js'
-import type { SegmentName } from '../format/segment-name.js'
-import { RecordType } from './frame.js'
-import { readRecords } from './segment-reader.js'
-import { THRESHOLDS } from '../thresholds.js'
+import type { FileSystem } from '../../env/index.ts'
+import type { raftpb } from '../../proto/index.ts'
+import { decodeEntry } from '../format/messages.ts'
+import type { SegmentName } from '../format/segment-name.ts'
+import { RecordType } from './frame.ts'
+import { readRecords } from './segment-reader.ts'
+import { THRESHOLDS } from '../thresholds.ts'
 
 /** Maximum of spans, which only `--max-wals=0` reaches; then the older half is forgotten. */
 const SPANS_MAX = 65_536

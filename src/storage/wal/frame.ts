@@ -6,8 +6,8 @@
 //
 // `crc` is the CRC-32C over the data of all records from the beginning of the log up to and including this one.
 
-import { readVarint } from '../../base/index.js'
-import { FieldReader } from '../format/protobuf.js'
+import { readVarint } from '../../base/index.ts'
+import { FieldReader } from '../format/protobuf.ts'
 
 /** etcd's record types, and quorate's own `sealedEntries` for encrypted entries (sealed-entries.ts). */
 export const RecordType = { metadata: 1, entry: 2, state: 3, crc: 4, snapshot: 5, sealedEntries: 120 } as const

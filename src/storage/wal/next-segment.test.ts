@@ -1,11 +1,11 @@
 import { readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { until } from '#support/base.js'
-import type { FileHandle, FileSystem } from '../../env/index.js'
-import { nodeFileSystem } from '../../host/index.js'
-import { temporaryDirectory } from '#support/host.js'
-import { NextSegment } from './next-segment.js'
+import { until } from '#support/base.ts'
+import type { FileHandle, FileSystem } from '../../env/index.ts'
+import { nodeFileSystem } from '../../host/index.ts'
+import { temporaryDirectory } from '#support/host.ts'
+import { NextSegment } from './next-segment.ts'
 
 const KIB = 1024
 const SEGMENT = 4 * 1024 * KIB

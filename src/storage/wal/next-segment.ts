@@ -8,8 +8,8 @@
 // Measured on ext4 with durable writes of 11 KB: p50 0.15 ms and 75 us of CPU into zeros, against 0.23 ms and 120 us
 // into a sparse file. Gradual filling costs 0.01 ms of that; filling all at once delays other syncs by up to 30 ms.
 
-import type { FileHandle, FileSystem } from '../../env/index.js'
-import { THRESHOLDS } from '../thresholds.js'
+import type { FileHandle, FileSystem } from '../../env/index.ts'
+import { THRESHOLDS } from '../thresholds.ts'
 
 /**
  * Bytes of zeros per write, which takes 1.2 ms (three members on one disk). Each also costs two writes and 24 KB for

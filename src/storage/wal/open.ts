@@ -1,16 +1,16 @@
 // Creates and opens logs.
 
 import { dirname } from 'node:path'
-import { type Index, index, NO_INDEX, NO_TERM } from '../../base/index.js'
-import { type FileHandle, type FileSystem, type RecoveredLog, isDiskFull, replaceFile } from '../../env/index.js'
-import type { raftpb } from '../../proto/index.js'
-import { removeCheckpoints } from '../snap/snap-directory.js'
-import { WalCorrupt } from '../format/errors.js'
-import { EntrySpans } from './entry-spans.js'
-import { RecordType } from './frame.js'
-import { EMPTY_HARD_STATE, encodeMetadata, encodeSnapshotRecord, type Metadata } from '../format/messages.js'
-import { RecordBuffer } from './record-buffer.js'
-import { recover, recoverFromSnapshot, type Recovery, type TornTail } from './recover.js'
+import { type Index, index, NO_INDEX, NO_TERM } from '../../base/index.ts'
+import { type FileHandle, type FileSystem, type RecoveredLog, isDiskFull, replaceFile } from '../../env/index.ts'
+import type { raftpb } from '../../proto/index.ts'
+import { removeCheckpoints } from '../snap/snap-directory.ts'
+import { WalCorrupt } from '../format/errors.ts'
+import { EntrySpans } from './entry-spans.ts'
+import { RecordType } from './frame.ts'
+import { EMPTY_HARD_STATE, encodeMetadata, encodeSnapshotRecord, type Metadata } from '../format/messages.ts'
+import { RecordBuffer } from './record-buffer.ts'
+import { recover, recoverFromSnapshot, type Recovery, type TornTail } from './recover.ts'
 import {
   type SegmentName,
   brokenSegmentName,
@@ -20,8 +20,8 @@ import {
   preparedSegmentName,
   segmentName,
   segmentsOf,
-} from '../format/segment-name.js'
-import { SEGMENT_BYTES, Wal, type LockedSegment, type WalOptions } from './wal.js'
+} from '../format/segment-name.ts'
+import { SEGMENT_BYTES, Wal, type LockedSegment, type WalOptions } from './wal.ts'
 
 /** Bytes filled with zeros at a start: takes 10 to 30 ms, and gives room for some ten thousand small writes. */
 const FILLED_BYTES = 8 * 1024 * 1024

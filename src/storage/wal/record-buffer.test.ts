@@ -1,7 +1,7 @@
 import t from 'tap'
-import { index, term, type ClusterId, type Index, type MemberId, type Term } from '../../base/index.js'
-import { seededRandom } from '#support/base.js'
-import { MalformedRecord } from '../format/errors.js'
+import { index, term, type ClusterId, type Index, type MemberId, type Term } from '../../base/index.ts'
+import { seededRandom } from '#support/base.ts'
+import { MalformedRecord } from '../format/errors.ts'
 import {
   claimedSize,
   hasZeroSector,
@@ -10,10 +10,10 @@ import {
   readLengthWord,
   RecordType,
   RecordView,
-} from './frame.js'
-import { encodeMetadata, encodeSnapshotRecord } from '../format/messages.js'
-import type { LogEntry } from '../../env/index.js'
-import { RecordBuffer } from './record-buffer.js'
+} from './frame.ts'
+import { encodeMetadata, encodeSnapshotRecord } from '../format/messages.ts'
+import type { LogEntry } from '../../env/index.ts'
+import { RecordBuffer } from './record-buffer.ts'
 
 const entryOf = (type: number, term: Term, index: Index, data: Uint8Array): LogEntry => ({ type, term, index, data })
 

@@ -1,11 +1,11 @@
 // Builds frames in one reused buffer and computes the running CRC of the log.
 
 import { crc32c } from '@node-rs/crc32'
-import { EMPTY_BYTES, putVarint, varintSize, poison } from '../../base/index.js'
-import type { LogEntry, LogHardState } from '../../env/index.js'
-import { LENGTH_WORD_SIZE, paddingOf, putLengthWord, RecordType } from './frame.js'
-import { entrySize, hardStateSize, putEntry, putEntryHead, putHardState } from '../format/messages.js'
-import { THRESHOLDS } from '../thresholds.js'
+import { EMPTY_BYTES, putVarint, varintSize, poison } from '../../base/index.ts'
+import type { LogEntry, LogHardState } from '../../env/index.ts'
+import { LENGTH_WORD_SIZE, paddingOf, putLengthWord, RecordType } from './frame.ts'
+import { entrySize, hardStateSize, putEntry, putEntryHead, putHardState } from '../format/messages.ts'
+import { THRESHOLDS } from '../thresholds.ts'
 
 /** Size of a record's type and CRC fields if the CRC's varint takes five bytes, as it does in 15 of 16 cases. */
 const HEAD_SIZE = 8

@@ -19,13 +19,13 @@
 // To save memory, entries up to a snapshot that will probably be the start are dropped while reading. If its file turns
 // out to be broken, the log is read again without it.
 
-import { copyBytes, EMPTY_BYTES, equalBytes, index, type Index, type Term } from '../../base/index.js'
-import type { FileSystem, LogHardState, Logger, LogSnapshot, RecoveredLog } from '../../env/index.js'
-import { messageOf, raftpb, walpb } from '../../proto/index.js'
-import { listSnapFiles, loadSnapFile, snapFileName, type SnapFileName } from '../snap/snap-directory.js'
-import { MalformedRecord, WalCorrupt } from '../format/errors.js'
-import { EntrySpans } from './entry-spans.js'
-import { RecordType, type RecordVisitor } from './frame.js'
+import { copyBytes, EMPTY_BYTES, equalBytes, index, type Index, type Term } from '../../base/index.ts'
+import type { FileSystem, LogHardState, Logger, LogSnapshot, RecoveredLog } from '../../env/index.ts'
+import { messageOf, raftpb, walpb } from '../../proto/index.ts'
+import { listSnapFiles, loadSnapFile, snapFileName, type SnapFileName } from '../snap/snap-directory.ts'
+import { MalformedRecord, WalCorrupt } from '../format/errors.ts'
+import { EntrySpans } from './entry-spans.ts'
+import { RecordType, type RecordVisitor } from './frame.ts'
 import {
   decodeEntry,
   decodeHardState,
@@ -34,11 +34,11 @@ import {
   rethrowAsMalformedRecord,
   type Metadata,
   type SnapshotRecord,
-} from '../format/messages.js'
-import { type SegmentName, segmentsFrom } from '../format/segment-name.js'
-import { readSegment } from './segment-reader.js'
-import { encodeV2Store } from '../snap/v2-store.js'
-import { membersOfChange } from './survey.js'
+} from '../format/messages.ts'
+import { type SegmentName, segmentsFrom } from '../format/segment-name.ts'
+import { readSegment } from './segment-reader.ts'
+import { encodeV2Store } from '../snap/v2-store.ts'
+import { membersOfChange } from './survey.ts'
 
 /** Remains of a torn write, from `offset` of the last segment on. */
 export interface TornTail {

@@ -1,14 +1,14 @@
 // Reads as much as possible of a corrupt WAL, to salvage its data. Changes no file.
 
-import { type Index, errorCode } from '../../base/index.js'
-import { type FileSystem, type RecoveredLog, silentLogger } from '../../env/index.js'
-import type { raftpb } from '../../proto/index.js'
-import { WalCorrupt } from '../format/errors.js'
-import { RecordType } from './frame.js'
-import { decodeEntry } from '../format/messages.js'
-import { readWal } from './open.js'
-import { segmentsOf } from '../format/segment-name.js'
-import { readSegment } from './segment-reader.js'
+import { type Index, errorCode } from '../../base/index.ts'
+import { type FileSystem, type RecoveredLog, silentLogger } from '../../env/index.ts'
+import type { raftpb } from '../../proto/index.ts'
+import { WalCorrupt } from '../format/errors.ts'
+import { RecordType } from './frame.ts'
+import { decodeEntry } from '../format/messages.ts'
+import { readWal } from './open.ts'
+import { segmentsOf } from '../format/segment-name.ts'
+import { readSegment } from './segment-reader.ts'
 
 export interface SalvagedLog {
   /** Readable part of the log; undefined if there is none. */

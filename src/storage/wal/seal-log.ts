@@ -4,24 +4,24 @@
 // segment, whose sequence number skips one. Readers ignore the segments before such a gap, so a single rename replaces
 // the whole log.
 
-import type { Index } from '../../base/index.js'
-import { type FileHandle, type FileLock, type FileSystem, type Sealer, replaceFile } from '../../env/index.js'
-import { listSnapFiles, loadSnapFile, removeCheckpoints, saveSnapFile } from '../snap/snap-directory.js'
-import { WalCorrupt } from '../format/errors.js'
-import { RecordType } from './frame.js'
-import { decodeEntry } from '../format/messages.js'
-import { RecordBuffer } from './record-buffer.js'
-import { recover } from './recover.js'
-import { SealedEntries } from './sealed-entries.js'
+import type { Index } from '../../base/index.ts'
+import { type FileHandle, type FileLock, type FileSystem, type Sealer, replaceFile } from '../../env/index.ts'
+import { listSnapFiles, loadSnapFile, removeCheckpoints, saveSnapFile } from '../snap/snap-directory.ts'
+import { WalCorrupt } from '../format/errors.ts'
+import { RecordType } from './frame.ts'
+import { decodeEntry } from '../format/messages.ts'
+import { RecordBuffer } from './record-buffer.ts'
+import { recover } from './recover.ts'
+import { SealedEntries } from './sealed-entries.ts'
 import {
   SEALED_SEGMENT,
   type SegmentName,
   newestConsecutiveSegments,
   segmentName,
   segmentsOf,
-} from '../format/segment-name.js'
-import { readSegment } from './segment-reader.js'
-import type { WalOptions } from './wal.js'
+} from '../format/segment-name.ts'
+import { readSegment } from './segment-reader.ts'
+import type { WalOptions } from './wal.ts'
 
 /**
  * Encrypts the log and its snapshot files, and drops a torn tail. Durable when it resolves; can be repeated after a

@@ -4,12 +4,12 @@
 //
 //   plain text, for each entry:  u32 little-endian size, Entry
 
-import { type LogEntry, type Sealer, isSealed, sealerFor } from '../../env/index.js'
-import { MalformedRecord } from '../format/errors.js'
-import { RecordType, type RecordVisitor } from './frame.js'
-import { entrySize, putEntry } from '../format/messages.js'
-import type { RecordBuffer } from './record-buffer.js'
-import { THRESHOLDS } from '../thresholds.js'
+import { type LogEntry, type Sealer, isSealed, sealerFor } from '../../env/index.ts'
+import { MalformedRecord } from '../format/errors.ts'
+import { RecordType, type RecordVisitor } from './frame.ts'
+import { entrySize, putEntry } from '../format/messages.ts'
+import type { RecordBuffer } from './record-buffer.ts'
+import { THRESHOLDS } from '../thresholds.ts'
 
 const CONTEXT = Buffer.from('log entries')
 const SIZE_BYTES = 4

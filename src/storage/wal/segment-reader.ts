@@ -13,8 +13,8 @@
 // Differs: etcd repairs the second; here it is refused, because entries that a client saw acknowledged may follow it.
 
 import { crc32c } from '@node-rs/crc32'
-import type { FileHandle, FileSystem } from '../../env/index.js'
-import { MalformedRecord, WalCorrupt } from '../format/errors.js'
+import type { FileHandle, FileSystem } from '../../env/index.ts'
+import { MalformedRecord, WalCorrupt } from '../format/errors.ts'
 import {
   claimedSize,
   hasZeroSector,
@@ -26,10 +26,10 @@ import {
   RecordView,
   type RecordVisitor,
   SECTOR_SIZE,
-} from './frame.js'
-import { decryptingVisitor } from './sealed-entries.js'
-import { hasLaterWrite, readTailBytes } from './tail.js'
-import { THRESHOLDS } from '../thresholds.js'
+} from './frame.ts'
+import { decryptingVisitor } from './sealed-entries.ts'
+import { hasLaterWrite, readTailBytes } from './tail.ts'
+import { THRESHOLDS } from '../thresholds.ts'
 
 export interface SegmentEnd {
   /** End offset of the last valid record. */

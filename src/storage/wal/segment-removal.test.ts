@@ -1,9 +1,9 @@
 import { linkSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { nodeFileSystem } from '../../host/index.js'
-import { temporaryDirectory } from '#support/host.js'
-import { removeSegments } from './segment-removal.js'
+import { nodeFileSystem } from '../../host/index.ts'
+import { temporaryDirectory } from '#support/host.ts'
+import { removeSegments } from './segment-removal.ts'
 
 t.test('a hard-linked copy of a removed segment stays whole', async (t) => {
   const [directory, copies] = [temporaryDirectory(t), temporaryDirectory(t)]

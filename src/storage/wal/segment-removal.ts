@@ -2,8 +2,8 @@
 // it writes to the log: writes of 8 KB with a p99 of 0.2 ms took 10 to 12 ms while ten files were removed (ext4), and
 // 0.5 ms while the files were shortened by 1 MB at a time.
 
-import type { FileSystem } from '../../env/index.js'
-import { removedSegmentName } from '../format/segment-name.js'
+import type { FileSystem } from '../../env/index.ts'
+import { removedSegmentName } from '../format/segment-name.ts'
 
 /**
  * Removes the segments `names` in `directory`, which are neither open nor needed. `pieceBytes` is the number of bytes

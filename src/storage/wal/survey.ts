@@ -1,8 +1,8 @@
 // Extracts the member's identity and its peers' URLs from a corrupt WAL and its snapshots. Also tells whether a WAL
 // began empty or from a restore.
 
-import { type Index, type MemberId, NO_INDEX } from '../../base/index.js'
-import type { FileSystem } from '../../env/index.js'
+import { type Index, type MemberId, NO_INDEX } from '../../base/index.ts'
+import type { FileSystem } from '../../env/index.ts'
 import {
   MalformedMember,
   MalformedMessage,
@@ -10,14 +10,14 @@ import {
   decodeMemberJson,
   raftpb,
   walpb,
-} from '../../proto/index.js'
-import { listSnapFiles, readSnapFile } from '../snap/snap-directory.js'
-import { decodeV2Store } from '../snap/v2-store.js'
-import { MalformedRecord, WalCorrupt } from '../format/errors.js'
-import { RecordType } from './frame.js'
-import { type Metadata, decodeEntry, decodeMetadata } from '../format/messages.js'
-import { type SegmentName, newestConsecutiveSegments, segmentsFrom, segmentsOf } from '../format/segment-name.js'
-import { readRecords, readSegment } from './segment-reader.js'
+} from '../../proto/index.ts'
+import { listSnapFiles, readSnapFile } from '../snap/snap-directory.ts'
+import { decodeV2Store } from '../snap/v2-store.ts'
+import { MalformedRecord, WalCorrupt } from '../format/errors.ts'
+import { RecordType } from './frame.ts'
+import { type Metadata, decodeEntry, decodeMetadata } from '../format/messages.ts'
+import { type SegmentName, newestConsecutiveSegments, segmentsFrom, segmentsOf } from '../format/segment-name.ts'
+import { readRecords, readSegment } from './segment-reader.ts'
 
 export interface SalvagedLogIdentity {
   /** Ids of member and cluster; undefined when no segment has an intact head. */

@@ -8,10 +8,10 @@
 // the bad record: an entry, a hard state that commits it, and another entry.
 
 import { crc32c } from '@node-rs/crc32'
-import { poison } from '../../base/index.js'
-import type { FileHandle } from '../../env/index.js'
-import { MalformedRecord } from '../format/errors.js'
-import { decodeEntry, decodeHardState } from '../format/messages.js'
+import { poison } from '../../base/index.ts'
+import type { FileHandle } from '../../env/index.ts'
+import { MalformedRecord } from '../format/errors.ts'
+import { decodeEntry, decodeHardState } from '../format/messages.ts'
 import {
   LENGTH_WORD_SIZE,
   RecordType,
@@ -20,7 +20,7 @@ import {
   claimedSize,
   paddingOf,
   readLengthWord,
-} from './frame.js'
+} from './frame.ts'
 
 const BLOCK_BYTES = 1024 * 1024
 

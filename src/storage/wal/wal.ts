@@ -31,7 +31,7 @@
 // A failed write or sync is final: `#fail` rejects all pending and later calls. It is unknown which bytes have reached
 // the disk, so nothing may be acknowledged on top of them.
 
-import { type Index, InvariantViolation, formatMs, invariant, errorText } from '../../base/index.js'
+import { type Index, InvariantViolation, formatMs, invariant, errorText } from '../../base/index.ts'
 import {
   WalFailed,
   type Clock,
@@ -44,23 +44,23 @@ import {
   type LogSnapshot,
   type LogStorage,
   type NeededFile,
-} from '../../env/index.js'
+} from '../../env/index.ts'
 import {
   neededSnapFiles,
   purgeSnapFiles,
   removeCheckpoints,
   saveSnapFile,
   snapFileName,
-} from '../snap/snap-directory.js'
-import type { EntrySpans } from './entry-spans.js'
-import { RecordType, SECTOR_SIZE } from './frame.js'
-import { encodeSnapshotRecord, isEmptyHardState } from '../format/messages.js'
-import { NextSegment } from './next-segment.js'
-import { RecordBuffer } from './record-buffer.js'
-import { type SegmentName, preparedSegmentName, segmentName, segmentsFrom, segmentsOf } from '../format/segment-name.js'
-import { SealedEntries } from './sealed-entries.js'
-import { removeSegments } from './segment-removal.js'
-import { THRESHOLDS } from '../thresholds.js'
+} from '../snap/snap-directory.ts'
+import type { EntrySpans } from './entry-spans.ts'
+import { RecordType, SECTOR_SIZE } from './frame.ts'
+import { encodeSnapshotRecord, isEmptyHardState } from '../format/messages.ts'
+import { NextSegment } from './next-segment.ts'
+import { RecordBuffer } from './record-buffer.ts'
+import { type SegmentName, preparedSegmentName, segmentName, segmentsFrom, segmentsOf } from '../format/segment-name.ts'
+import { SealedEntries } from './sealed-entries.ts'
+import { removeSegments } from './segment-removal.ts'
+import { THRESHOLDS } from '../thresholds.ts'
 
 /** Size at which a segment is rotated. Like etcd's, it is 64 MB and not 64 MiB. */
 export const SEGMENT_BYTES = 64_000_000

@@ -1,11 +1,11 @@
 // Builds the response of Inspect.Activity from the sample of calls, the watchers, the memory and the limits.
 
-import { type Key, TopList, bytesOfKey, prefixAtDepth } from '../../base/index.js'
-import type { Steps, StreamLag } from '../../core/mvcc/index.js'
-import type { Clock } from '../../env/index.js'
-import { messageOf, quoratepb } from '../../proto/index.js'
-import { type ClientName, KEY_BYTES_MAX, clientNameOf } from './call-facts.js'
-import type { CallSamples, CallSample } from './call-samples.js'
+import { type Key, TopList, bytesOfKey, prefixAtDepth } from '../../base/index.ts'
+import type { Steps, StreamLag } from '../../core/mvcc/index.ts'
+import type { Clock } from '../../env/index.ts'
+import { messageOf, quoratepb } from '../../proto/index.ts'
+import { type ClientName, KEY_BYTES_MAX, clientNameOf } from './call-facts.ts'
+import type { CallSamples, CallSample } from './call-samples.ts'
 
 const { ActivityOrder } = quoratepb
 /** An estimate from fewer samples is hidden, since a key sampled once is rarely hot. Exact counts are always shown. */

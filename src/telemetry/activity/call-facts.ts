@@ -1,8 +1,8 @@
 // Extracts the client's identity and the key from a call, cut to a bounded length.
 
-import { EMPTY_BYTES, type Key, keyFromByteRange } from '../../base/index.js'
-import type { Caller, ServerCall } from '../../env/index.js'
-import { etcdserverpb, quoratepb, v3electionpb, v3lockpb } from '../../proto/index.js'
+import { EMPTY_BYTES, type Key, keyFromByteRange } from '../../base/index.ts'
+import type { Caller, ServerCall } from '../../env/index.ts'
+import { etcdserverpb, quoratepb, v3electionpb, v3lockpb } from '../../proto/index.ts'
 
 /** Length to which a client's user, certificate name and agent are cut for `quorate top` and for limit rules. */
 export const CLIENT_TEXT_MAX = 128

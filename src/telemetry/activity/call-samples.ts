@@ -9,9 +9,9 @@
 // Rejected: counters of heavy hitters for clients, prefixes and keys. Every call would pay for hashing its key, and the
 // depth of the prefixes would be fixed. Here most calls cost a multiplication and a comparison.
 
-import { TopList } from '../../base/index.js'
-import type { Clock, LoadRecorder, MeasuredCall, MethodInfo, Random, Timer } from '../../env/index.js'
-import { type CallKey, type ClientName, callKeyOf, clientNameOf } from './call-facts.js'
+import { TopList } from '../../base/index.ts'
+import type { Clock, LoadRecorder, MeasuredCall, MethodInfo, Random, Timer } from '../../env/index.ts'
+import { type CallKey, type ClientName, callKeyOf, clientNameOf } from './call-facts.ts'
 
 /** Number of calls sampled per second. With more calls than this, the reported figures are estimates. */
 export const SAMPLES_MAX = 256

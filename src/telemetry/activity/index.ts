@@ -1,3 +1,3 @@
-export { activityReporter } from './activity-report.js'
-export { CallSamples } from './call-samples.js'
-export { CLIENT_TEXT_MAX, type ClientName, clientNameOf } from './call-facts.js'
+export { activityReporter } from './activity-report.ts'
+export { CallSamples } from './call-samples.ts'
+export { CLIENT_TEXT_MAX, type ClientName, clientNameOf } from './call-facts.ts'

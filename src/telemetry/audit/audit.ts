@@ -4,18 +4,18 @@
 //                                           +--> recorder.ts --> line-queue.ts --> file-sink.ts or socket-sink.ts
 //   applied entries (change-attributor.ts) -+
 
-import { invariant } from '../../base/index.js'
-import type { Invoker, InvokerOptions } from '../../api/invoker/index.js'
-import type { Clock, Random } from '../../env/index.js'
-import type { RotationOptions } from '../../host/index.js'
-import type { MemberObserver } from '../../member/index.js'
-import { AuditedInvoker, type CallSource } from './audited-invoker.js'
-import { ChangeAttributor, type ChangeAttributorParts } from './change-attributor.js'
-import { FileSink } from './file-sink.js'
-import { LineQueue, type QueueEnvironment, type AuditSink } from './line-queue.js'
-import { AuditRecorder, type AuditFilter } from './recorder.js'
-import { RefusalLogLimiter } from './refusals.js'
-import { type SinkAddress, SocketSink } from './socket-sink.js'
+import { invariant } from '../../base/index.ts'
+import type { Invoker, InvokerOptions } from '../../api/invoker/index.ts'
+import type { Clock, Random } from '../../env/index.ts'
+import type { RotationOptions } from '../../host/index.ts'
+import type { MemberObserver } from '../../member/index.ts'
+import { AuditedInvoker, type CallSource } from './audited-invoker.ts'
+import { ChangeAttributor, type ChangeAttributorParts } from './change-attributor.ts'
+import { FileSink } from './file-sink.ts'
+import { LineQueue, type QueueEnvironment, type AuditSink } from './line-queue.ts'
+import { AuditRecorder, type AuditFilter } from './recorder.ts'
+import { RefusalLogLimiter } from './refusals.ts'
+import { type SinkAddress, SocketSink } from './socket-sink.ts'
 
 export interface AuditOptions extends AuditFilter {
   readonly output: { readonly file: string; readonly rotation: RotationOptions } | { readonly socket: SinkAddress }

@@ -10,8 +10,8 @@ import {
   keyOf,
   type Key,
   prefixEndBytes,
-} from '../../base/index.js'
-import type { MethodInfo } from '../../env/index.js'
+} from '../../base/index.ts'
+import type { MethodInfo } from '../../env/index.ts'
 import {
   type AccessVisitor,
   type AuditKind,
@@ -23,8 +23,8 @@ import {
   requestKindOf,
   v3electionpb,
   v3lockpb,
-} from '../../proto/index.js'
-import { jsonFieldText } from './line.js'
+} from '../../proto/index.ts'
+import { jsonFieldText } from './line.ts'
 
 export type { AuditKind }
 

@@ -4,7 +4,7 @@
 // A unary call is logged when its service responds, even if the client has left, because a write still takes effect. A
 // call that never reached its service, or that only reads, may get no response, so it is logged when it ends.
 
-import { EMPTY_BYTES, NO_LEASE } from '../../base/index.js'
+import { EMPTY_BYTES, NO_LEASE } from '../../base/index.ts'
 import {
   type Endpoint,
   type AdapterStreamCall,
@@ -13,7 +13,7 @@ import {
   type InvokerOptions,
   type StreamEndpoint,
   type UnaryEndpoint,
-} from '../../api/invoker/index.js'
+} from '../../api/invoker/index.ts'
 import {
   type ServerCall,
   type Caller,
@@ -22,15 +22,15 @@ import {
   type MethodInfo,
   type Service,
   type Status,
-} from '../../env/index.js'
-import { etcdserverpb, healthpb } from '../../proto/index.js'
-import { AuditedStream } from './audited-stream.js'
-import type { ChangeAttributor, ProposingCall } from './change-attributor.js'
-import { CallerFieldsCache } from './caller-fields-cache.js'
-import { LargeChanges } from './large-changes.js'
-import { OK, type AuditOutcome, auditOutcomeOf } from './outcome.js'
-import type { AuditedRequest, AuditRecorder } from './recorder.js'
-import { type AuditKind, auditKindOf } from './audited-arguments.js'
+} from '../../env/index.ts'
+import { etcdserverpb, healthpb } from '../../proto/index.ts'
+import { AuditedStream } from './audited-stream.ts'
+import type { ChangeAttributor, ProposingCall } from './change-attributor.ts'
+import { CallerFieldsCache } from './caller-fields-cache.ts'
+import { LargeChanges } from './large-changes.ts'
+import { OK, type AuditOutcome, auditOutcomeOf } from './outcome.ts'
+import type { AuditedRequest, AuditRecorder } from './recorder.ts'
+import { type AuditKind, auditKindOf } from './audited-arguments.ts'
 
 /** Source of the calls. `services` are Lock and Election, whose inner calls get a line only if they change a key. */
 export type CallSource = 'clients' | 'services'

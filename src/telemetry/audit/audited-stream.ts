@@ -1,10 +1,10 @@
 // Wraps a stream to audit it. Each request is logged at its first response, or else when the stream ends.
 
-import { RingQueue, type LentBytes } from '../../base/index.js'
-import type { ServerCall, Caller, Status, StreamCall, StreamHandler, StreamMethod } from '../../env/index.js'
-import { etcdserverpb } from '../../proto/index.js'
-import { OK, type AuditOutcome, deniedOutcomeOf, auditOutcomeOf, refusedWatchOutcome } from './outcome.js'
-import type { AuditedRequest } from './recorder.js'
+import { RingQueue, type LentBytes } from '../../base/index.ts'
+import type { ServerCall, Caller, Status, StreamCall, StreamHandler, StreamMethod } from '../../env/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
+import { OK, type AuditOutcome, deniedOutcomeOf, auditOutcomeOf, refusedWatchOutcome } from './outcome.ts'
+import type { AuditedRequest } from './recorder.ts'
 
 const { RangeStreamResponse, WatchRequest, WatchResponse } = etcdserverpb
 

@@ -1,9 +1,9 @@
 // Caches the *head* of an audit line, the JSON fields for the method and the caller, per connection and method.
 
-import type { ServerCall, CallMetadata, Caller } from '../../env/index.js'
-import { ascii } from './line-writer.js'
-import { jsonFieldText } from './line.js'
-import type { AuditKind } from './audited-arguments.js'
+import type { ServerCall, CallMetadata, Caller } from '../../env/index.ts'
+import { ascii } from './line-writer.ts'
+import { jsonFieldText } from './line.ts'
+import type { AuditKind } from './audited-arguments.ts'
 
 /** Number of remembered clients; at the limit all are forgotten. */
 const CLIENTS_MAX = 4096

@@ -12,16 +12,16 @@
 //
 // Rejected: carrying the client's address and user agent in the Raft entry, because etcd members share that log.
 
-import type { Index } from '../../base/index.js'
-import type { Caller } from '../../env/index.js'
-import type { ApplyOutcome, MemberObserver, MemberParts } from '../../member/index.js'
-import type { StoredChange } from '../../core/mvcc/index.js'
-import { raftRequestBody, decodeLogEntryRequest, type etcdserverpb, type raftpb } from '../../proto/index.js'
-import { LargeChanges } from './large-changes.js'
-import { ascii } from './line-writer.js'
-import { jsonFieldText } from './line.js'
-import { OK } from './outcome.js'
-import { type Changes, type AuditRecorder, isDeletion } from './recorder.js'
+import type { Index } from '../../base/index.ts'
+import type { Caller } from '../../env/index.ts'
+import type { ApplyOutcome, MemberObserver, MemberParts } from '../../member/index.ts'
+import type { StoredChange } from '../../core/mvcc/index.ts'
+import { raftRequestBody, decodeLogEntryRequest, type etcdserverpb, type raftpb } from '../../proto/index.ts'
+import { LargeChanges } from './large-changes.ts'
+import { ascii } from './line-writer.ts'
+import { jsonFieldText } from './line.ts'
+import { OK } from './outcome.ts'
+import { type Changes, type AuditRecorder, isDeletion } from './recorder.ts'
 
 const NO_CHANGES: readonly StoredChange[] = []
 /** Number of ids remembered for proposals without a call, such as lease expiries; far more than can be pending. */

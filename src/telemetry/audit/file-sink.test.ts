@@ -1,10 +1,10 @@
 import { chmodSync, chownSync, readdirSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { HandClock } from '#support/env.js'
-import { temporaryDirectory } from '#support/host.js'
-import { hasMode, lacks } from '#support/host/platform.js'
-import { FileSink } from './file-sink.js'
+import { HandClock } from '#support/env.ts'
+import { temporaryDirectory } from '#support/host.ts'
+import { hasMode, lacks } from '#support/host/platform.ts'
+import { FileSink } from './file-sink.ts'
 
 const ROTATION = { maxSizeBytes: 10, maxAgeDays: 0, maxBackups: 1, localTime: false, compress: false }
 const LINE = [Buffer.from('aaaaaaaa\n')]

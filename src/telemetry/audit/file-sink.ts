@@ -2,9 +2,9 @@
 
 import { type FileHandle, lstat, open, rename } from 'node:fs/promises'
 import { resolve } from 'node:path'
-import type { Clock } from '../../env/index.js'
-import { type FileAccess, RotatedFiles, type RotationOptions, copyAccess } from '../../host/index.js'
-import type { AuditSink } from './line-queue.js'
+import type { Clock } from '../../env/index.ts'
+import { type FileAccess, RotatedFiles, type RotationOptions, copyAccess } from '../../host/index.ts'
+import type { AuditSink } from './line-queue.ts'
 
 const NEWLINE = 0x0a
 

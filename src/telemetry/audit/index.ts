@@ -1,4 +1,4 @@
-export { Audit } from './audit.js'
-export { type AuditLine, asciiJson } from './line.js'
-export { readLogs } from './read-files.js'
-export { type AuditQuery, formatAuditLine, matchesAuditQuery } from './search.js'
+export { Audit } from './audit.ts'
+export { type AuditLine, asciiJson } from './line.ts'
+export { readLogs } from './read-files.ts'
+export { type AuditQuery, formatAuditLine, matchesAuditQuery } from './search.ts'

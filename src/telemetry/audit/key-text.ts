@@ -5,7 +5,7 @@
 // No exact key contains `%~`, so a client cannot make one look like a cut one.
 
 import { createHash } from 'node:crypto'
-import { type Key, escapeKey, keyOf, unescapeKey } from '../../base/index.js'
+import { type Key, escapeKey, keyOf, unescapeKey } from '../../base/index.ts'
 
 /** A longer key is cut, and followed by its length and SHA-256. */
 export const KEY_BYTES_MAX = 1024

@@ -1,7 +1,7 @@
 // Changes of one revision that are too many, or whose keys are too long, to log in one event-loop turn. They are read
 // back from the store's history in batches, as fast as the audit output accepts their lines.
 
-import type { StoredChange, Steps, Store } from '../../core/mvcc/index.js'
+import type { StoredChange, Steps, Store } from '../../core/mvcc/index.ts'
 
 const SLICE_CHANGES = 256
 

@@ -1,11 +1,11 @@
 import t from 'tap'
-import { keyOf } from '../../base/index.js'
-import { seededRandom } from '#support/base.js'
-import { type LogFields, noMetrics, silentLogger } from '../../env/index.js'
-import { HandClock } from '#support/env.js'
-import { keyText } from './key-text.js'
-import { LineQueue, type AuditSink } from './line-queue.js'
-import { LineWriter } from './line-writer.js'
+import { keyOf } from '../../base/index.ts'
+import { seededRandom } from '#support/base.ts'
+import { type LogFields, noMetrics, silentLogger } from '../../env/index.ts'
+import { HandClock } from '#support/env.ts'
+import { keyText } from './key-text.ts'
+import { LineQueue, type AuditSink } from './line-queue.ts'
+import { LineWriter } from './line-writer.ts'
 
 function add(queue: LineQueue, fields: string): void {
   queue.begin().text(fields)

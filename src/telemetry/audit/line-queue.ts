@@ -4,11 +4,11 @@
 // Lines are collected into blocks. Only one write is in flight, but it is offered all blocks, so that a healthy output
 // keeps up with any burst. A failed write is retried, so an outage loses nothing while its lines fit into the buffer.
 
-import { EMPTY_BYTES } from '../../base/index.js'
-import type { Clock, Counter, Logger, Metrics, Timer } from '../../env/index.js'
-import type { Steps } from '../../core/mvcc/index.js'
-import { BLOCK_BYTES, LineWriter, ascii } from './line-writer.js'
-import { AUDIT_GAP_CALL, jsonFieldText } from './line.js'
+import { EMPTY_BYTES } from '../../base/index.ts'
+import type { Clock, Counter, Logger, Metrics, Timer } from '../../env/index.ts'
+import type { Steps } from '../../core/mvcc/index.ts'
+import { BLOCK_BYTES, LineWriter, ascii } from './line-writer.ts'
+import { AUDIT_GAP_CALL, jsonFieldText } from './line.ts'
 
 export interface AuditSink {
   /**

@@ -1,7 +1,7 @@
 // Builds lines as bytes in reused buffers, without a string for each number and key.
 
-import { type Key, escapeKey, poison } from '../../base/index.js'
-import { KEY_BYTES_MAX, keyText } from './key-text.js'
+import { type Key, escapeKey, poison } from '../../base/index.ts'
+import { KEY_BYTES_MAX, keyText } from './key-text.ts'
 
 /** Size at which the caller should `take` the written bytes as a block. */
 export const BLOCK_BYTES = 256 * 1024

@@ -1,7 +1,7 @@
 // The format of the audit log: one JSON object a line, all in printable ASCII. docs/operating/audit.md explains the
 // fields.
 
-import { type Key, isObject, isText, parseFields } from '../../base/index.js'
+import { type Key, isObject, isText, parseFields } from '../../base/index.ts'
 
 /** A parsed audit line, with types for the fields that a search uses. Keys are escaped as by `keyText`. */
 export interface AuditLine {

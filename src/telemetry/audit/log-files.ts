@@ -2,8 +2,8 @@
 
 import { type FileHandle, open, readdir } from 'node:fs/promises'
 import { basename, dirname, extname, join } from 'node:path'
-import { errorCode } from '../../base/index.js'
-import { listRotatedFiles } from '../../host/index.js'
+import { errorCode } from '../../base/index.ts'
+import { listRotatedFiles } from '../../host/index.ts'
 
 export interface LogFile {
   readonly path: string

@@ -1,9 +1,9 @@
 // The fields of a line that tell how its call ended.
 
-import { Code, type Status } from '../../env/index.js'
-import { errors } from '../../proto/index.js'
-import { ascii } from './line-writer.js'
-import { jsonFieldText } from './line.js'
+import { Code, type Status } from '../../env/index.ts'
+import { errors } from '../../proto/index.ts'
+import { ascii } from './line-writer.ts'
+import { jsonFieldText } from './line.ts'
 
 export interface AuditOutcome {
   /** Whether the caller was not identified or lacked a permission. */

@@ -6,9 +6,9 @@
 import { resolve } from 'node:path'
 import { Readable, pipeline } from 'node:stream'
 import { createGunzip } from 'node:zlib'
-import { errorCode, errorText } from '../../base/index.js'
-import { type AuditLine, AUDIT_GAP_CALL, AUDIT_REFUSALS_CALL, asciiJson, parseLine } from './line.js'
-import { type LogFile, isRotatedFrom, openLog } from './log-files.js'
+import { errorCode, errorText } from '../../base/index.ts'
+import { type AuditLine, AUDIT_GAP_CALL, AUDIT_REFUSALS_CALL, asciiJson, parseLine } from './line.ts'
+import { type LogFile, isRotatedFrom, openLog } from './log-files.ts'
 
 export interface ReadOptions {
   readonly isWanted: (line: AuditLine) => boolean

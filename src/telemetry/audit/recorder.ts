@@ -1,16 +1,16 @@
 // Selects the events that the flags ask for, and formats their lines.
 
-import { type Key, copyBytes, keyOf } from '../../base/index.js'
-import type { Caller, Random } from '../../env/index.js'
-import type { StoredChange, Steps } from '../../core/mvcc/index.js'
-import { keyText } from './key-text.js'
-import { LargeChanges } from './large-changes.js'
-import type { LineQueue } from './line-queue.js'
-import { type LineWriter, ascii } from './line-writer.js'
-import { touchesPrefix } from './line.js'
-import { OK, type AuditOutcome } from './outcome.js'
-import type { RefusalLogLimiter } from './refusals.js'
-import { type AuditKind, type AuditedArguments, auditedArgumentsOf } from './audited-arguments.js'
+import { type Key, copyBytes, keyOf } from '../../base/index.ts'
+import type { Caller, Random } from '../../env/index.ts'
+import type { StoredChange, Steps } from '../../core/mvcc/index.ts'
+import { keyText } from './key-text.ts'
+import { LargeChanges } from './large-changes.ts'
+import type { LineQueue } from './line-queue.ts'
+import { type LineWriter, ascii } from './line-writer.ts'
+import { touchesPrefix } from './line.ts'
+import { OK, type AuditOutcome } from './outcome.ts'
+import type { RefusalLogLimiter } from './refusals.ts'
+import { type AuditKind, type AuditedArguments, auditedArgumentsOf } from './audited-arguments.ts'
 
 export interface AuditFilter {
   readonly kinds: readonly string[]

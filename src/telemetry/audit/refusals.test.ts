@@ -1,16 +1,16 @@
 // The lines of refused calls: their size, their limit, and their count.
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { type Status, noMetrics, silentLogger } from '../../env/index.js'
-import { HandClock } from '#support/env.js'
-import { matches } from '#support/match.js'
-import { errors, etcdserverpb as pb } from '../../proto/index.js'
-import { LineQueue } from './line-queue.js'
-import { ascii } from './line-writer.js'
-import { type AuditLine, AUDIT_REFUSALS_CALL } from './line.js'
-import { auditOutcomeOf } from './outcome.js'
-import { AuditRecorder } from './recorder.js'
-import { RefusalLogLimiter } from './refusals.js'
+import { seededRandom } from '#support/base.ts'
+import { type Status, noMetrics, silentLogger } from '../../env/index.ts'
+import { HandClock } from '#support/env.ts'
+import { matches } from '#support/match.ts'
+import { errors, etcdserverpb as pb } from '../../proto/index.ts'
+import { LineQueue } from './line-queue.ts'
+import { ascii } from './line-writer.ts'
+import { type AuditLine, AUDIT_REFUSALS_CALL } from './line.ts'
+import { auditOutcomeOf } from './outcome.ts'
+import { AuditRecorder } from './recorder.ts'
+import { RefusalLogLimiter } from './refusals.ts'
 
 const FILE_BYTES = 400_000
 const DAY_MS = 24 * 3600_000

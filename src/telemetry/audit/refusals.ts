@@ -10,9 +10,9 @@
 //
 // Rejected: a limit on lines per second. Even ten a second rotate the default files away within a week.
 
-import type { Counter, Timer } from '../../env/index.js'
-import type { LineQueue, QueueEnvironment } from './line-queue.js'
-import { AUDIT_REFUSALS_CALL, jsonFieldText } from './line.js'
+import type { Counter, Timer } from '../../env/index.ts'
+import type { LineQueue, QueueEnvironment } from './line-queue.ts'
+import { AUDIT_REFUSALS_CALL, jsonFieldText } from './line.ts'
 
 const REPORT_MS = 60_000
 const MONTH_MS = 30 * 24 * 3600_000

@@ -1,8 +1,8 @@
 // Matches audit lines against a query, and formats them for a terminal.
 
-import { type Key, OPEN_END } from '../../base/index.js'
-import { keyText, parseKeyText } from './key-text.js'
-import { type AuditLine, asciiJson, rangeContainsKey, touchesPrefix } from './line.js'
+import { type Key, OPEN_END } from '../../base/index.ts'
+import { keyText, parseKeyText } from './key-text.ts'
+import { type AuditLine, asciiJson, rangeContainsKey, touchesPrefix } from './line.ts'
 
 /** All given conditions must hold. */
 export interface AuditQuery {

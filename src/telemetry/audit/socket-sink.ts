@@ -2,9 +2,9 @@
 // with a whole line.
 
 import { type Socket, connect } from 'node:net'
-import type { Clock } from '../../env/index.js'
-import { withTcpProbes } from '../../host/index.js'
-import type { AuditSink } from './line-queue.js'
+import type { Clock } from '../../env/index.ts'
+import { withTcpProbes } from '../../host/index.ts'
+import type { AuditSink } from './line-queue.ts'
 
 export type SinkAddress = { readonly path: string } | { readonly host: string; readonly port: number }
 

@@ -1,7 +1,7 @@
 // Data of the last hour for the charts on the status page. The page computes rates and quantiles from these counts,
 // like from /metrics.
 
-import type { MetricsRegistry } from './metrics-registry.js'
+import type { MetricsRegistry } from './metrics-registry.ts'
 
 export const CHART_SAMPLE_INTERVAL_MS = 10_000
 const KEPT = 360

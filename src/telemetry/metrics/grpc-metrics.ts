@@ -1,9 +1,9 @@
 // Metrics of gRPC calls. All methods with all codes exist from the start, since dashboards and alerts divide by them.
 
-import { type CallObserver, Code, type Method, type MethodInfo } from '../../env/index.js'
-import type { Counter, Histogram } from '../../env/index.js'
-import type { MetricsRegistry } from './metrics-registry.js'
-import { ETCD_SERVICES, healthpb } from '../../proto/index.js'
+import { type CallObserver, Code, type Method, type MethodInfo } from '../../env/index.ts'
+import type { Counter, Histogram } from '../../env/index.ts'
+import type { MetricsRegistry } from './metrics-registry.ts'
+import { ETCD_SERVICES, healthpb } from '../../proto/index.ts'
 
 /** Go's names of the codes, by number. */
 const CODE_NAMES = Object.keys(Code).map((name) =>

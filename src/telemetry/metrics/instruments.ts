@@ -3,7 +3,7 @@
 // prom-client is not used: it hashes the labels at every update (four per call), and blocks for 12 ms to render a
 // member's metrics. Here label texts are built once, so an update costs nanoseconds and rendering a millisecond.
 
-import type { Counter, Gauge, Histogram } from '../../env/index.js'
+import type { Counter, Gauge, Histogram } from '../../env/index.ts'
 
 /** Labels of a cell as text, without braces: `a="x",b="y"`; empty for none. */
 type LabelText = string

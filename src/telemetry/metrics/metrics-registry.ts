@@ -2,8 +2,8 @@
 // holds the cell of its labels, and rendering etcd's 3,000 lines about a millisecond. prom-client, to which the tests
 // compare it, blocks the event loop for 11 to 15 ms to render them.
 
-import { invariant } from '../../base/index.js'
-import type { Counter, Gauge, Histogram, LabelledMetrics } from '../../env/index.js'
+import { invariant } from '../../base/index.ts'
+import type { Counter, Gauge, Histogram, LabelledMetrics } from '../../env/index.ts'
 import {
   type MetricCell,
   MetricFamily,
@@ -11,8 +11,8 @@ import {
   SummaryCell,
   type SummarySource,
   ValueCell,
-} from './instruments.js'
-import { STANDARD_METRICS } from './standard-metrics.js'
+} from './instruments.ts'
+import { STANDARD_METRICS } from './standard-metrics.ts'
 
 type Types = { counter: ValueCell; gauge: ValueCell; histogram: HistogramCell; summary: SummaryCell }
 

@@ -1,14 +1,14 @@
 import { Counter, Gauge, Histogram, Registry } from 'prom-client'
 import t from 'tap'
-import { Code, type LoopDelay, type MethodInfo, exponentialBuckets } from '../../env/index.js'
-import { GrpcMetrics, STANDARD_METHODS } from './grpc-metrics.js'
-import { MetricsRegistry } from './metrics-registry.js'
+import { Code, type LoopDelay, type MethodInfo, exponentialBuckets } from '../../env/index.ts'
+import { GrpcMetrics, STANDARD_METHODS } from './grpc-metrics.ts'
+import { MetricsRegistry } from './metrics-registry.ts'
 import { memoryUsage } from 'node:process'
-import { addProcessMetrics, addThreadMetrics, virtualBytes } from './process-metrics.js'
-import { addServerInfoMetrics } from './server-info-labels.js'
-import { STANDARD_METRICS } from './standard-metrics.js'
-import { lacks } from '#support/host/platform.js'
-import { containing, throws } from '#support/match.js'
+import { addProcessMetrics, addThreadMetrics, virtualBytes } from './process-metrics.ts'
+import { addServerInfoMetrics } from './server-info-labels.ts'
+import { STANDARD_METRICS } from './standard-metrics.ts'
+import { lacks } from '#support/host/platform.ts'
+import { containing, throws } from '#support/match.ts'
 
 const typesIn = (text: string): Map<string, string> =>
   new Map([...text.matchAll(/^# TYPE (\S+) (\S+)$/gm)].map((match) => [match[1]!, match[2]!]))

@@ -2,8 +2,8 @@
 
 import { readFileSync } from 'node:fs'
 import { PerformanceObserver, constants, performance } from 'node:perf_hooks'
-import type { LoopDelay, Scheduler } from '../../env/index.js'
-import type { MetricsRegistry } from './metrics-registry.js'
+import type { LoopDelay, Scheduler } from '../../env/index.ts'
+import type { MetricsRegistry } from './metrics-registry.ts'
 
 export interface ProcessStatsSource {
   readonly memoryUsage: () => Omit<NodeJS.MemoryUsage, 'arrayBuffers'>

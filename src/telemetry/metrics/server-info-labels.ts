@@ -1,7 +1,7 @@
 // Info metrics: gauges with the value 1, whose labels carry the server's version, ID and similar constants.
 
-import { BUILD, hexId, shortVersion } from '../../base/index.js'
-import type { MetricsRegistry } from './metrics-registry.js'
+import { BUILD, hexId, shortVersion } from '../../base/index.ts'
+import type { MetricsRegistry } from './metrics-registry.ts'
 
 export interface ServerInfoLabels {
   readonly version: string

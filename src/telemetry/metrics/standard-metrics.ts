@@ -1,7 +1,7 @@
 // Names, types and buckets of etcd's metrics, which dashboards, alerts and tools expect on every member from its start.
 // A metric requested by one of these names gets the type and the buckets of this table.
 
-import { exponentialBuckets } from '../../env/index.js'
+import { exponentialBuckets } from '../../env/index.ts'
 
 export interface StandardMetric {
   readonly type: 'counter' | 'gauge' | 'histogram'

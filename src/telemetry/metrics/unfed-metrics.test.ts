@@ -2,8 +2,8 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { format, resolveConfig } from 'prettier'
 import t from 'tap'
-import { STANDARD_METRICS } from './standard-metrics.js'
-import { METRICS_MARKER, metricsDocs, unusedMetricReason } from './unfed-metrics.js'
+import { STANDARD_METRICS } from './standard-metrics.ts'
+import { METRICS_MARKER, metricsDocs, unusedMetricReason } from './unfed-metrics.ts'
 
 t.test('every reason belongs to an existing metric', async (t) => {
   const listed = metricsDocs()

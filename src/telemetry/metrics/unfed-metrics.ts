@@ -1,7 +1,7 @@
 // etcd metrics that quorate registers because tools expect them, but never updates. Those with labels never get a
 // series. The reasons given here go into the documentation.
 
-import { STANDARD_METRICS } from './standard-metrics.js'
+import { STANDARD_METRICS } from './standard-metrics.ts'
 
 const REASONS: readonly (readonly [names: RegExp, reason: string])[] = [
   [/^etcd_snap_db_/, 'Members exchange no bbolt files'],

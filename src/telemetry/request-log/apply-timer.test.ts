@@ -1,11 +1,11 @@
 import t from 'tap'
-import type { Status } from '../../env/index.js'
-import { MetricsRegistry } from '../metrics/index.js'
-import { errors, etcdserverpb, raftpb } from '../../proto/index.js'
-import { ApplyTimer } from './apply-timer.js'
-import { bytes, make, recordingLogger } from '#support/server.js'
-import { HandClock } from '#support/env.js'
-import { containing } from '#support/match.js'
+import type { Status } from '../../env/index.ts'
+import { MetricsRegistry } from '../metrics/index.ts'
+import { errors, etcdserverpb, raftpb } from '../../proto/index.ts'
+import { ApplyTimer } from './apply-timer.ts'
+import { bytes, make, recordingLogger } from '#support/server.ts'
+import { HandClock } from '#support/env.ts'
+import { containing } from '#support/match.ts'
 
 const { InternalRaftRequest, InternalRaftRequestCodec, PutRequest, PutResponse, RequestHeader } = etcdserverpb
 

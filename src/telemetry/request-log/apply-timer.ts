@@ -1,7 +1,7 @@
 // Measures how long each request takes to apply: a histogram, and a log line for each request that was slow or refused.
 // It reads the clock once per request, so that it can name the slow one in a batch.
 
-import { formatMs } from '../../base/index.js'
+import { formatMs } from '../../base/index.ts'
 import {
   type Clock,
   type Histogram,
@@ -9,8 +9,8 @@ import {
   type Logger,
   type Status,
   exponentialBuckets,
-} from '../../env/index.js'
-import { type ApplyOutcome, type MemberObserver, requestTypeLabel } from '../../member/index.js'
+} from '../../env/index.ts'
+import { type ApplyOutcome, type MemberObserver, requestTypeLabel } from '../../member/index.ts'
 import {
   raftRequestBody,
   decodeLogEntryRequest,
@@ -18,8 +18,8 @@ import {
   etcdserverpb,
   proposalText,
   type raftpb,
-} from '../../proto/index.js'
-import { responseBytes } from './response-text.js'
+} from '../../proto/index.ts'
+import { responseBytes } from './response-text.ts'
 
 export interface ApplyTimerOptions {
   readonly clock: Clock

@@ -1,3 +1,3 @@
-export { ApplyTimer } from './apply-timer.js'
-export { RequestLog } from './request-log.js'
-export { SlowTraceLogger } from './slow-trace-logger.js'
+export { ApplyTimer } from './apply-timer.ts'
+export { RequestLog } from './request-log.ts'
+export { SlowTraceLogger } from './slow-trace-logger.ts'

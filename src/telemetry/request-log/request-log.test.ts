@@ -1,11 +1,11 @@
 import t from 'tap'
-import { Code, type Status } from '../../env/index.js'
-import { MetricsRegistry } from '../metrics/index.js'
-import { errors, etcdserverpb } from '../../proto/index.js'
-import { RequestLog } from './request-log.js'
-import { bytes, make, recordingLogger } from '#support/server.js'
-import { HandClock } from '#support/env.js'
-import { containing, matches } from '#support/match.js'
+import { Code, type Status } from '../../env/index.ts'
+import { MetricsRegistry } from '../metrics/index.ts'
+import { errors, etcdserverpb } from '../../proto/index.ts'
+import { RequestLog } from './request-log.ts'
+import { bytes, make, recordingLogger } from '#support/server.ts'
+import { HandClock } from '#support/env.ts'
+import { containing, matches } from '#support/match.ts'
 
 const { KVService, PutRequest, PutResponse, RangeRequest, RangeResponse, RequestOp, TxnRequest, TxnResponse } =
   etcdserverpb

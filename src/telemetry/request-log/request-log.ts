@@ -2,7 +2,7 @@
 // Writes are measured where they are proposed (member/inflight/request-durations.ts). No state is kept per call; the
 // request of a slow one is decoded again for its log line.
 
-import { TokenBucket, formatMs } from '../../base/index.js'
+import { TokenBucket, formatMs } from '../../base/index.ts'
 import {
   type ResponseWatcher,
   type Clock,
@@ -12,8 +12,8 @@ import {
   type RequestWatcher,
   type Status,
   type WatchedCall,
-} from '../../env/index.js'
-import { type KindDurations, RequestDurations } from '../../member/index.js'
+} from '../../env/index.ts'
+import { type KindDurations, RequestDurations } from '../../member/index.ts'
 import {
   type TracedOperation,
   errors,
@@ -21,9 +21,9 @@ import {
   isReadOnly,
   requestKindOf,
   requestText,
-} from '../../proto/index.js'
-import { readResponseText, requestBytes, responseBytes } from './response-text.js'
-import { TRACE_THRESHOLD_MS, type SlowTraceLogger } from './slow-trace-logger.js'
+} from '../../proto/index.ts'
+import { readResponseText, requestBytes, responseBytes } from './response-text.ts'
+import { TRACE_THRESHOLD_MS, type SlowTraceLogger } from './slow-trace-logger.ts'
 
 export interface RequestLogOptions {
   readonly clock: Clock

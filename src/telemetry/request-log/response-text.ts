@@ -1,6 +1,6 @@
 // Describes responses in log lines by count and size.
 
-import { type KvResponse, encodedSize, etcdserverpb, pairCount, requestKindOf } from '../../proto/index.js'
+import { type KvResponse, encodedSize, etcdserverpb, pairCount, requestKindOf } from '../../proto/index.ts'
 
 const { DeleteRangeResponse, PutResponse, RangeResponse, TxnResponse } = etcdserverpb
 const KV_RESPONSES = [RangeResponse, PutResponse, DeleteRangeResponse, TxnResponse]

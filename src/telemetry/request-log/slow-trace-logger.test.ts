@@ -1,9 +1,9 @@
 import t from 'tap'
-import { etcdserverpb } from '../../proto/index.js'
-import { bytes, make, recordingLogger } from '#support/server.js'
-import { HandClock } from '#support/env.js'
-import { matches } from '#support/match.js'
-import { SlowTraceLogger } from './slow-trace-logger.js'
+import { etcdserverpb } from '../../proto/index.ts'
+import { bytes, make, recordingLogger } from '#support/server.ts'
+import { HandClock } from '#support/env.ts'
+import { matches } from '#support/match.ts'
+import { SlowTraceLogger } from './slow-trace-logger.ts'
 
 const { CompactionRequest, CompactionResponse, PutRequest, PutResponse, RangeRequest, RangeResponse } = etcdserverpb
 const { RequestOp, ResponseHeader, ResponseOp, TxnRequest, TxnResponse } = etcdserverpb

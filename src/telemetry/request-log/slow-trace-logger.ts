@@ -1,12 +1,12 @@
 // Logs a trace with its steps for each slow KV call, like etcd's pkg/traceutil/trace.go. The steps have etcd's names,
 // unless those name a step that does not exist here.
 
-import { formatMs } from '../../base/index.js'
-import type { Clock, Logger, Random, WatchedCall } from '../../env/index.js'
-import { formatLogTime } from '../../host/index.js'
-import type { SlowBarrierTimes } from '../../member/index.js'
-import { type TracedOperation, type etcdserverpb, isReadOnly, pairCount, requestKindOf } from '../../proto/index.js'
-import { requestBytes } from './response-text.js'
+import { formatMs } from '../../base/index.ts'
+import type { Clock, Logger, Random, WatchedCall } from '../../env/index.ts'
+import { formatLogTime } from '../../host/index.ts'
+import type { SlowBarrierTimes } from '../../member/index.ts'
+import { type TracedOperation, type etcdserverpb, isReadOnly, pairCount, requestKindOf } from '../../proto/index.ts'
+import { requestBytes } from './response-text.ts'
 
 /** Duration above which calls are traced. */
 export const TRACE_THRESHOLD_MS = 100

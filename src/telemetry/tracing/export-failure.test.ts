@@ -1,6 +1,6 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { retryDelayMs } from './export-failure.js'
+import { seededRandom } from '#support/base.ts'
+import { retryDelayMs } from './export-failure.ts'
 
 const STATUS = Buffer.concat([
   Buffer.from([0x1a, 0x32, 0x0a, 0x28]),

@@ -1,8 +1,8 @@
 // Decides whether to resend spans that a collector refused (OTLP specification, "OTLP/gRPC Response", "Failures").
 
-import type { CallFailure } from '../../client/index.js'
-import { Code } from '../../env/index.js'
-import { DEPTH_MAX, MalformedMessage, Reader } from '../../proto/index.js'
+import type { CallFailure } from '../../client/index.ts'
+import { Code } from '../../env/index.ts'
+import { DEPTH_MAX, MalformedMessage, Reader } from '../../proto/index.ts'
 
 /** What to do with a rejected batch: retry it (`afterMs` is the collector's requested delay), split it, or drop it. */
 export type ExportFailure =

@@ -1,13 +1,13 @@
 // Sends spans to a collector in batches, without delaying requests. While the collector is unavailable, one line is
 // logged and spans wait in a bounded queue.
 
-import { RingQueue } from '../../base/index.js'
-import { type CallFailure, GrpcChannel, type TypedMethod } from '../../client/index.js'
-import type { Clock, Logger, Timer } from '../../env/index.js'
-import { TRACE_SERVICE, encodeSpans } from './otlp.js'
-import type { SpanAttribute } from '../../proto/index.js'
-import { classifyExportFailure } from './export-failure.js'
-import type { Span } from './span.js'
+import { RingQueue } from '../../base/index.ts'
+import { type CallFailure, GrpcChannel, type TypedMethod } from '../../client/index.ts'
+import type { Clock, Logger, Timer } from '../../env/index.ts'
+import { TRACE_SERVICE, encodeSpans } from './otlp.ts'
+import type { SpanAttribute } from '../../proto/index.ts'
+import { classifyExportFailure } from './export-failure.ts'
+import type { Span } from './span.ts'
 
 export const EXPORT_LIMITS = {
   /** Largest number of waiting spans; newer ones are dropped. */

@@ -1,1 +1,1 @@
-export { Tracing } from './tracing.js'
+export { Tracing } from './tracing.ts'

@@ -9,8 +9,8 @@
 //
 // Written by hand: the generated codecs know no fixed64, and would be loaded by servers that trace nothing.
 
-import { type SpanAttribute, Writer } from '../../proto/index.js'
-import type { Span } from './span.js'
+import { type SpanAttribute, Writer } from '../../proto/index.ts'
+import type { Span } from './span.ts'
 
 export const TRACE_SERVICE = 'opentelemetry.proto.collector.trace.v1.TraceService'
 

@@ -1,7 +1,7 @@
 // Records the status of a call in its span, following OpenTelemetry's conventions for gRPC.
 
-import { Code, type Status } from '../../env/index.js'
-import type { Span } from './span.js'
+import { Code, type Status } from '../../env/index.ts'
+import type { Span } from './span.ts'
 
 /** Status codes that count as errors of the server. */
 const SERVER_FAILURES: ReadonlySet<number> = new Set([

@@ -1,11 +1,11 @@
 import t from 'tap'
-import type { Index } from '../../base/index.js'
-import { seededRandom } from '#support/base.js'
-import type { Clock } from '../../env/index.js'
-import { etcdserverpb, raftpb } from '../../proto/index.js'
-import { RequestTraces, requestIdOf } from './request-traces.js'
-import type { Span, SpanContext } from './span.js'
-import { Tracer } from './tracer.js'
+import type { Index } from '../../base/index.ts'
+import { seededRandom } from '#support/base.ts'
+import type { Clock } from '../../env/index.ts'
+import { etcdserverpb, raftpb } from '../../proto/index.ts'
+import { RequestTraces, requestIdOf } from './request-traces.ts'
+import type { Span, SpanContext } from './span.ts'
+import { Tracer } from './tracer.ts'
 
 const { InternalRaftRequest, InternalRaftRequestCodec, PutRequest, RequestHeader } = etcdserverpb
 

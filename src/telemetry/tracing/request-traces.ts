@@ -7,12 +7,12 @@
 // The log itself contains no trace data. The member that proposes a request sends its id and trace to the others
 // separately (`RaftNetwork.sendTraced`). While no traced request is expected, an entry costs nothing here.
 
-import type { Index } from '../../base/index.js'
-import type { LogEntry } from '../../env/index.js'
-import type { MemberObserver } from '../../member/index.js'
-import { type SpanAttribute, DEPTH_MAX, MalformedMessage, Reader, quoratepeer, type raftpb } from '../../proto/index.js'
-import type { SpanContext } from './span.js'
-import type { Tracer } from './tracer.js'
+import type { Index } from '../../base/index.ts'
+import type { LogEntry } from '../../env/index.ts'
+import type { MemberObserver } from '../../member/index.ts'
+import { type SpanAttribute, DEPTH_MAX, MalformedMessage, Reader, quoratepeer, type raftpb } from '../../proto/index.ts'
+import type { SpanContext } from './span.ts'
+import type { Tracer } from './tracer.ts'
 
 /** Maximum of traced requests that await their log entry. Beyond it the oldest are dropped; most would never arrive. */
 const EXPECTED_MAX = 4096

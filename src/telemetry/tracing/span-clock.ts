@@ -1,4 +1,4 @@
-import type { Clock } from '../../env/index.js'
+import type { Clock } from '../../env/index.ts'
 
 /**
  * If the offset between the clocks drops by more than this, the wall clock was set back, and the new offset is used.

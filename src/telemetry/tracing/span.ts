@@ -1,7 +1,7 @@
 // Span of a trace, as OpenTelemetry defines it.
 
-import type { Status } from '../../env/index.js'
-import type { SpanAttribute } from '../../proto/index.js'
+import type { Status } from '../../env/index.ts'
+import type { SpanAttribute } from '../../proto/index.ts'
 
 /** Identifies a trace and a span in it, to be the parent of further spans. Its bytes must not be modified. */
 export interface SpanContext {

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { parseTraceparent, traceparentOf } from './trace-context.js'
+import { seededRandom } from '#support/base.ts'
+import { parseTraceparent, traceparentOf } from './trace-context.ts'
 
 const TRACE = '4bf92f3577b34da6a3ce929d0e0e4736'
 const SPAN = '00f067aa0ba902b7'

@@ -1,8 +1,8 @@
 // Parses the header `traceparent` (W3C Trace Context, level 1) as etcd does: `version-traceId-parentId-flags` in
 // lower-case hex.
 
-import { bufferOf } from '../../base/index.js'
-import type { SpanContext } from './span.js'
+import { bufferOf } from '../../base/index.ts'
+import type { SpanContext } from './span.ts'
 
 export const TRACEPARENT = 'traceparent'
 

@@ -1,6 +1,6 @@
 // Wrappers that services get in place of sampled calls. Each ends its spans when its call ends.
 
-import type { LentBytes } from '../../base/index.js'
+import type { LentBytes } from '../../base/index.ts'
 import {
   type ServerCall,
   type CallMetadata,
@@ -11,11 +11,11 @@ import {
   type StreamHandler,
   type UnaryCall,
   type Requester,
-} from '../../env/index.js'
-import { recordSpanStatus } from './outcome.js'
-import type { Span } from './span.js'
-import { TRACEPARENT, traceparentOf } from './trace-context.js'
-import type { Tracer } from './tracer.js'
+} from '../../env/index.ts'
+import { recordSpanStatus } from './outcome.ts'
+import type { Span } from './span.ts'
+import { TRACEPARENT, traceparentOf } from './trace-context.ts'
+import type { Tracer } from './tracer.ts'
 
 const CANCELED: Status = { code: Code.canceled, message: '' }
 const TOO_LATE: Status = { code: Code.deadlineExceeded, message: 'context deadline exceeded' }

@@ -15,11 +15,11 @@ import {
   type UnaryCall,
   streamMethod,
   unaryMethod,
-} from '../../env/index.js'
-import { HandClock } from '#support/env.js'
-import { systemRandom } from '../../host/index.js'
-import { Tracer } from './tracer.js'
-import { tracedGate, tracedServices } from './traced-services.js'
+} from '../../env/index.ts'
+import { HandClock } from '#support/env.ts'
+import { systemRandom } from '../../host/index.ts'
+import { Tracer } from './tracer.ts'
+import { tracedGate, tracedServices } from './traced-services.ts'
 
 const TRACE_ID = 'ab'.repeat(16)
 const metadata = new Map([

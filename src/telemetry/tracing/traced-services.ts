@@ -1,11 +1,11 @@
 // Wraps services to trace their calls. A server without tracing uses the plain services, so that its calls have no
 // overhead.
 
-import type { CallGate, CallMetadata, Method, MethodInfo, Service, Status } from '../../env/index.js'
-import { requestKindOf } from '../../proto/index.js'
-import { recordSpanStatus } from './outcome.js'
-import { TracedStream, TracedUnary } from './traced-call.js'
-import type { Tracer } from './tracer.js'
+import type { CallGate, CallMetadata, Method, MethodInfo, Service, Status } from '../../env/index.ts'
+import { requestKindOf } from '../../proto/index.ts'
+import { recordSpanStatus } from './outcome.ts'
+import { TracedStream, TracedUnary } from './traced-call.ts'
+import type { Tracer } from './tracer.ts'
 
 export const tracedServices = (services: readonly Service[], tracer: Tracer): Service[] =>
   services.map(({ name, methods }) => ({ name, methods: methods.map((method) => traced(method, name, tracer)) }))

@@ -1,11 +1,11 @@
 // Decides which traces are sampled and creates their spans. A call that is not sampled costs a look at its metadata and
 // a random number.
 
-import type { CallMetadata, Clock, Random } from '../../env/index.js'
-import type { SpanAttribute } from '../../proto/index.js'
-import { Span, type SpanContext, SpanKind } from './span.js'
-import { SpanClock } from './span-clock.js'
-import { TRACEPARENT, parseTraceparent } from './trace-context.js'
+import type { CallMetadata, Clock, Random } from '../../env/index.ts'
+import type { SpanAttribute } from '../../proto/index.ts'
+import { Span, type SpanContext, SpanKind } from './span.ts'
+import { SpanClock } from './span-clock.ts'
+import { TRACEPARENT, parseTraceparent } from './trace-context.ts'
 
 const MILLION = 1_000_000
 

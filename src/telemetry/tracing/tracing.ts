@@ -1,13 +1,13 @@
 // Distributed tracing of a server: creates the tracer and exporter and wraps the traced parts of the server.
 
-import { type MemberId, hexId } from '../../base/index.js'
-import type { CallGate, Clock, Logger, Random, Service } from '../../env/index.js'
-import type { MemberObserver } from '../../member/index.js'
-import type { SpanAttribute, quoratepeer } from '../../proto/index.js'
-import { SpanExporter } from './exporter.js'
-import { type AnnounceTracedRequest, RequestTraces } from './request-traces.js'
-import { tracedGate, tracedServices } from './traced-services.js'
-import { Tracer } from './tracer.js'
+import { type MemberId, hexId } from '../../base/index.ts'
+import type { CallGate, Clock, Logger, Random, Service } from '../../env/index.ts'
+import type { MemberObserver } from '../../member/index.ts'
+import type { SpanAttribute, quoratepeer } from '../../proto/index.ts'
+import { SpanExporter } from './exporter.ts'
+import { type AnnounceTracedRequest, RequestTraces } from './request-traces.ts'
+import { tracedGate, tracedServices } from './traced-services.ts'
+import { Tracer } from './tracer.ts'
 
 const SCOPE = 'quorate'
 const TRACE_ID_BYTES = 16

@@ -7,14 +7,14 @@ import {
   formatAuditLine,
   matchesAuditQuery,
   readLogs,
-} from '../../telemetry/audit/index.js'
-import { type Key, errorCode, keyOf, parsePointInTime, quote, unescapeKey } from '../../base/index.js'
-import { parseDuration } from '../../server/config/index.js'
-import { fileError } from './common/file-error.js'
-import { type FlagValues, boolFlag, textFlag } from './common/flags.js'
-import { JSON_FLAG, wantsJson } from './common/format.js'
-import { type Subcommand, badArguments, runGroup } from './common/run.js'
-import type { Command } from './command.js'
+} from '../../telemetry/audit/index.ts'
+import { type Key, errorCode, keyOf, parsePointInTime, quote, unescapeKey } from '../../base/index.ts'
+import { parseDuration } from '../../server/config/index.ts'
+import { fileError } from './common/file-error.ts'
+import { type FlagValues, boolFlag, textFlag } from './common/flags.ts'
+import { JSON_FLAG, wantsJson } from './common/format.ts'
+import { type Subcommand, badArguments, runGroup } from './common/run.ts'
+import type { Command } from './command.ts'
 
 const VARIABLE = 'ETCD_QUORATE_AUDIT_OUTPUT'
 

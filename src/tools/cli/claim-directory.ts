@@ -7,11 +7,11 @@
 import { existsSync } from 'node:fs'
 import { appendFile, mkdir } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { FileLocked } from '../../env/index.js'
-import { nodeFileSystem, systemClock, trimHeap } from '../../host/index.js'
-import { type Fit, MemberDirectory } from '../../server/supervisor/directory.js'
-import { withFreePorts } from '../../server/supervisor/free-ports.js'
-import { FINAL_CODES, type MemberSetup, STOP_MS, type Standing } from '../../server/supervisor/messages.js'
+import { FileLocked } from '../../env/index.ts'
+import { nodeFileSystem, systemClock, trimHeap } from '../../host/index.ts'
+import { type Fit, MemberDirectory } from '../../server/supervisor/directory.ts'
+import { withFreePorts } from '../../server/supervisor/free-ports.ts'
+import { FINAL_CODES, type MemberSetup, STOP_MS, type Standing } from '../../server/supervisor/messages.ts'
 
 /** Interval of checking that the holder of the lock still exists, which costs far less than an attempt to lock. */
 const POLL_MS = 50

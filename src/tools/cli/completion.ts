@@ -1,11 +1,11 @@
 // `completion`: prints a script that makes a shell ask the program for candidates (common/candidates.ts). The scripts
 // know no command or flag, so an installed one stays right after an upgrade. They never evaluate the typed words.
 
-import type { Command } from './command.js'
-import { FORMAT_FLAG, IGNORED_FLAGS } from './common/format.js'
-import { EMULATED_TOOL, withProgramName } from './common/program.js'
-import { CommandFailed, type Subcommand, runSubcommand } from './common/run.js'
-import { GLOBAL_FLAGS } from './etcdctl/global-flags.js'
+import type { Command } from './command.ts'
+import { FORMAT_FLAG, IGNORED_FLAGS } from './common/format.ts'
+import { EMULATED_TOOL, withProgramName } from './common/program.ts'
+import { CommandFailed, type Subcommand, runSubcommand } from './common/run.ts'
+import { GLOBAL_FLAGS } from './etcdctl/global-flags.ts'
 
 const TYPED = withProgramName('quorate').replace(/\.exe$/, '')
 /** The program's name in the scripts. A name with special characters is unsafe there, so the default replaces it. */

@@ -1,13 +1,13 @@
 // `quorate decrypt`: plain copies of files that were encrypted as a whole.
 
 import { resolve } from 'node:path'
-import { memberDirIn } from '../../storage/index.js'
-import { Cipher, Keyring, unsealFiles } from '../../storage/encryption/index.js'
-import { nodeFileSystem } from '../../host/index.js'
-import { ENCRYPTION_KEYS_FLAG, encryptionKeysFromFlags } from './common/encryption-keys.js'
-import { textFlag } from './common/flags.js'
-import { CommandFailed, type Subcommand, badArguments, runSubcommand } from './common/run.js'
-import type { Command } from './command.js'
+import { memberDirIn } from '../../storage/index.ts'
+import { Cipher, Keyring, unsealFiles } from '../../storage/encryption/index.ts'
+import { nodeFileSystem } from '../../host/index.ts'
+import { ENCRYPTION_KEYS_FLAG, encryptionKeysFromFlags } from './common/encryption-keys.ts'
+import { textFlag } from './common/flags.ts'
+import { CommandFailed, type Subcommand, badArguments, runSubcommand } from './common/run.ts'
+import type { Command } from './command.ts'
 
 const command: Subcommand = {
   usage: `<file or directory> <copy> --${ENCRYPTION_KEYS_FLAG.name} {file} [--data-dir {dir}]`,

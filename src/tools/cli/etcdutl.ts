@@ -7,19 +7,19 @@ import {
   defragmentStoppedMember,
   hashStoppedMember,
   snapshotHash,
-} from '../../backup/snapshot/index.js'
-import { errorText, formatMs } from '../../base/index.js'
-import { STORE_DIRECTORIES, diskUnitBytes } from '../../env/index.js'
-import { chownToDirectoryOwner, nodeDirectories, nodeFileSystem, stayAwake, systemClock } from '../../host/index.js'
-import type { Command } from './command.js'
-import { ENCRYPTION_KEYS_FLAG, encryptionKeysFromFlags } from './common/encryption-keys.js'
-import { isDirectory } from './common/file-error.js'
-import { type FlagValues, boolFlag, durationFlag, intFlag, textFlag } from './common/flags.js'
-import { FORMAT_FLAG, IGNORED_FLAGS, checkFormat, formatRow } from './common/format.js'
-import { interruptible } from './common/interruption.js'
-import { CommandFailed, type Subcommand, runSubcommand } from './common/run.js'
-import { readSnapshotFile } from './common/snapshot-file.js'
-import { databaseIn, memberPathFilter, snapDirIn } from '../../storage/index.js'
+} from '../../backup/snapshot/index.ts'
+import { errorText, formatMs } from '../../base/index.ts'
+import { STORE_DIRECTORIES, diskUnitBytes } from '../../env/index.ts'
+import { chownToDirectoryOwner, nodeDirectories, nodeFileSystem, stayAwake, systemClock } from '../../host/index.ts'
+import type { Command } from './command.ts'
+import { ENCRYPTION_KEYS_FLAG, encryptionKeysFromFlags } from './common/encryption-keys.ts'
+import { isDirectory } from './common/file-error.ts'
+import { type FlagValues, boolFlag, durationFlag, intFlag, textFlag } from './common/flags.ts'
+import { FORMAT_FLAG, IGNORED_FLAGS, checkFormat, formatRow } from './common/format.ts'
+import { interruptible } from './common/interruption.ts'
+import { CommandFailed, type Subcommand, runSubcommand } from './common/run.ts'
+import { readSnapshotFile } from './common/snapshot-file.ts'
+import { databaseIn, memberPathFilter, snapDirIn } from '../../storage/index.ts'
 
 const FLAGS = [
   FORMAT_FLAG,

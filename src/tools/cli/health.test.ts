@@ -4,11 +4,11 @@ import { createServer as createTlsServer } from 'node:https'
 import type { AddressInfo, Server } from 'node:net'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { temporaryDirectory } from '#support/host.js'
-import { CertificateLab } from '#support/net/tls/certificates.js'
-import { type HealthCommandOptions, health, localServerUrl } from './health.js'
-import { lacks } from '#support/host/platform.js'
-import { matches } from '#support/match.js'
+import { temporaryDirectory } from '#support/host.ts'
+import { CertificateLab } from '#support/net/tls/certificates.ts'
+import { type HealthCommandOptions, health, localServerUrl } from './health.ts'
+import { lacks } from '#support/host/platform.ts'
+import { matches } from '#support/match.ts'
 
 t.test('derives the listener from the environment of the server', async (t) => {
   const cases: [Record<string, string>, string][] = [

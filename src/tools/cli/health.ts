@@ -3,11 +3,11 @@
 // The container image runs it every few seconds as its health check. To stay cheap, it does not load the gRPC client.
 
 import type { RequestOptions } from 'node:https'
-import { errorText } from '../../base/index.js'
-import type { ClientTls } from '../../client/index.js'
-import { httpGet } from '../../net/http-client.js'
-import { completeFlags, isCompletionRequest } from './common/candidates.js'
-import { CONNECTION_FLAGS, tlsFromFlags } from './common/connection-flags.js'
+import { errorText } from '../../base/index.ts'
+import type { ClientTls } from '../../client/index.ts'
+import { httpGet } from '../../net/http-client.ts'
+import { completeFlags, isCompletionRequest } from './common/candidates.ts'
+import { CONNECTION_FLAGS, tlsFromFlags } from './common/connection-flags.ts'
 import {
   type Flag,
   type FlagValues,
@@ -17,12 +17,12 @@ import {
   parseFlags,
   textFlag,
   wrongFlagText,
-} from './common/flags.js'
-import { readCertAndKey } from '../../trust/index.js'
-import { JSON_FLAG, wantsJson } from './common/format.js'
-import { withProgramName } from './common/program.js'
-import { type CommandHelp, helpText, usageText } from './common/run.js'
-import { explainDialError } from './common/tls-mistakes.js'
+} from './common/flags.ts'
+import { readCertAndKey } from '../../trust/index.ts'
+import { JSON_FLAG, wantsJson } from './common/format.ts'
+import { withProgramName } from './common/program.ts'
+import { type CommandHelp, helpText, usageText } from './common/run.ts'
+import { explainDialError } from './common/tls-mistakes.ts'
 
 const NAME = withProgramName('quorate health')
 const WRONG_ARGUMENTS = 2

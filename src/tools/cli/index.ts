@@ -1,31 +1,31 @@
 // Commands of the program. Each is loaded only when it is used, so that it does not slow down the start of the others.
 
-import type { Command } from './command.js'
-import { completionMarkerFor, splitCompletionRequest } from './common/candidates.js'
-import { ETCDCTL_FLAGS } from './common/etcdctl.js'
-import { EMULATED_TOOL, withProgramName } from './common/program.js'
-import { commandNamed, expandHelp, splitCommand } from './common/split-command.js'
-import { ETCDCTL_COMMAND_TABLE, runTool } from './etcdctl/root.js'
-import { exitOnSignalAsPid1, ignoreSignals } from './signals.js'
+import type { Command } from './command.ts'
+import { completionMarkerFor, splitCompletionRequest } from './common/candidates.ts'
+import { ETCDCTL_FLAGS } from './common/etcdctl.ts'
+import { EMULATED_TOOL, withProgramName } from './common/program.ts'
+import { commandNamed, expandHelp, splitCommand } from './common/split-command.ts'
+import { ETCDCTL_COMMAND_TABLE, runTool } from './etcdctl/root.ts'
+import { exitOnSignalAsPid1, ignoreSignals } from './signals.ts'
 
 /** Commands by name. Without one, the arguments are flags of the server. */
 export const SUBCOMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   ...Object.fromEntries(Object.entries(ETCDCTL_COMMAND_TABLE).map(([name, [, load]]) => [name, load])),
-  audit: async () => (await import('./audit.js')).audit,
-  backup: async () => (await import('./backup/index.js')).backup,
-  cert: async () => (await import('./cert/index.js')).cert,
-  decrypt: async () => (await import('./decrypt.js')).decrypt,
-  du: async () => (await import('./keys/du.js')).du,
-  gateway: async () => (await import('./tcp-gateway/index.js')).gateway,
-  'grpc-proxy': async () => (await import('./grpc-proxy/index.js')).grpcProxy,
-  health: async () => (await import('./health.js')).health,
-  history: async () => (await import('./keys/history.js')).history,
-  leave: async () => (await import('./leave.js')).leave,
-  status: async () => (await import('./status.js')).status,
-  top: async () => (await import('./keys/top.js')).top,
-  undelete: async () => (await import('./keys/undelete.js')).undelete,
-  verify: async () => (await import('./verify.js')).verify,
-  version: async () => (await import('./version.js')).version,
+  audit: async () => (await import('./audit.ts')).audit,
+  backup: async () => (await import('./backup/index.ts')).backup,
+  cert: async () => (await import('./cert/index.ts')).cert,
+  decrypt: async () => (await import('./decrypt.ts')).decrypt,
+  du: async () => (await import('./keys/du.ts')).du,
+  gateway: async () => (await import('./tcp-gateway/index.ts')).gateway,
+  'grpc-proxy': async () => (await import('./grpc-proxy/index.ts')).grpcProxy,
+  health: async () => (await import('./health.ts')).health,
+  history: async () => (await import('./keys/history.ts')).history,
+  leave: async () => (await import('./leave.ts')).leave,
+  status: async () => (await import('./status.ts')).status,
+  top: async () => (await import('./keys/top.ts')).top,
+  undelete: async () => (await import('./keys/undelete.ts')).undelete,
+  verify: async () => (await import('./verify.ts')).verify,
+  version: async () => (await import('./version.ts')).version,
 }
 
 /** Expands an abbreviated etcdctl command. quorate's own cannot be abbreviated, so adding one breaks no script. */
@@ -38,7 +38,7 @@ const withFullName = (words: readonly string[]): string[] => words.map((word, i)
 
 const server: Command = async (args) => {
   const undo = exitOnSignalAsPid1()
-  const { serve } = await import('./serve.js')
+  const { serve } = await import('./serve.ts')
   // `serve` installs its signal handlers before it first awaits, so the early handlers can go right after the call.
   const serving = serve(args)
   undo()
@@ -59,12 +59,12 @@ export const runCommand = async (args: readonly string[]): Promise<number | unde
   if (name === undefined) return server([])
   if (/^--?h(?:elp)?$/.test(name)) {
     if (withProgramName('quorate').startsWith('quorate') && process.stdout.isTTY)
-      return (await import('./overview.js')).helpByTask()
-    if (withProgramName('etcd').startsWith('quorate')) return (await import('./overview.js')).help()
+      return (await import('./overview.ts')).helpByTask()
+    if (withProgramName('etcd').startsWith('quorate')) return (await import('./overview.ts')).help()
     // Under the name `etcd`, go on: the server prints its help, split between stdout and stderr as scripts expect.
   }
   if (name === '' || name.startsWith('-')) return server([name, ...rest])
-  const { unknownCommand } = await import('./common/unknown-command.js')
+  const { unknownCommand } = await import('./common/unknown-command.ts')
   process.stderr.write(unknownCommand(withProgramName('quorate'), name, Object.keys(SUBCOMMANDS).sort()))
   if (name === 'start' && process.stderr.isTTY)
     process.stderr.write(`To start a server, run "${withProgramName('quorate')}" without a command.\n`)
@@ -76,7 +76,7 @@ async function complete(words: readonly string[]): Promise<number | undefined> {
   const { name: word = '', rest } = splitCompletionRequest(words)
   const name = fullName(word)
   if (Object.hasOwn(SUBCOMMANDS, name)) return (await SUBCOMMANDS[name]!())(rest)
-  return (await import('./overview.js')).completeServer(words)
+  return (await import('./overview.ts')).completeServer(words)
 }
 
 /**
@@ -90,7 +90,7 @@ async function withCommandFirst(args: readonly string[]): Promise<readonly strin
   const name = fullName(typed)
   const isCommand = Object.hasOwn(SUBCOMMANDS, name) || name === 'help'
   if (!isCommand && !ETCDCTL_FLAGS.has(flag)) return args
-  const { isFlagName } = await import('../../server/config/index.js')
+  const { isFlagName } = await import('../../server/config/index.ts')
   if (isFlagName(flag)) return args
   if (name !== 'help' && name !== 'version') return [name, ...rest]
   // A shell alias puts its connection flags before `help` and `version` too. Drop them, but keep `-w` for `version`.

@@ -1,22 +1,22 @@
 // `quorate leave`: removes one member gracefully through etcd's API. The member's process then exits.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { hexId } from '../../base/index.js'
-import { type Endpoint, type Endpoints, LEARNER_ERROR_MESSAGE, etcdErrorMessage } from '../../client/index.js'
-import { etcdserverpb } from '../../proto/index.js'
-import type { Command } from './command.js'
-import { type PolledMember, type CatchUpStatus, pollCatchUpStatus } from './common/caught-up.js'
+import { hexId } from '../../base/index.ts'
+import { type Endpoint, type Endpoints, LEARNER_ERROR_MESSAGE, etcdErrorMessage } from '../../client/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
+import type { Command } from './command.ts'
+import { type PolledMember, type CatchUpStatus, pollCatchUpStatus } from './common/caught-up.ts'
 import {
   CONNECTION_FLAGS,
   connectionFromFlags,
   withholdsCredentials,
   openEndpoints,
   commandTimeoutMs,
-} from './common/connection.js'
-import { type FlagValues, boolFlag, durationFlag, textFlag } from './common/flags.js'
-import { sanitizeForTerminal } from './common/format.js'
-import { eventHistoryAt, fetchMatchIndexes } from './common/journal-page.js'
-import { clientUrlsOf, isReachedByPeers } from './common/member-urls.js'
+} from './common/connection.ts'
+import { type FlagValues, boolFlag, durationFlag, textFlag } from './common/flags.ts'
+import { sanitizeForTerminal } from './common/format.ts'
+import { eventHistoryAt, fetchMatchIndexes } from './common/journal-page.ts'
+import { clientUrlsOf, isReachedByPeers } from './common/member-urls.ts'
 import {
   type MemberResponse,
   callMemberAt,
@@ -24,11 +24,11 @@ import {
   errorLineOf,
   statusOf,
   statusOfMember,
-} from './common/members.js'
-import { type LocalServerTarget, localServerTarget } from './common/local-server-target.js'
-import { CommandFailed, type Subcommand, badArguments, exitWith, refuseArguments, runSubcommand } from './common/run.js'
-import { SERVICE_ACCOUNT, reasonToStayInCluster } from './common/stateful-set.js'
-import { quorumOf } from './common/status-links.js'
+} from './common/members.ts'
+import { type LocalServerTarget, localServerTarget } from './common/local-server-target.ts'
+import { CommandFailed, type Subcommand, badArguments, exitWith, refuseArguments, runSubcommand } from './common/run.ts'
+import { SERVICE_ACCOUNT, reasonToStayInCluster } from './common/stateful-set.ts'
+import { quorumOf } from './common/status-links.ts'
 
 const { ClusterService, MaintenanceService } = etcdserverpb
 

@@ -1,11 +1,11 @@
 // Help and shell completion for the top level of `quorate`: its commands, and the server's flags.
 
-import { COMMAND_SUMMARIES, FLAG_GROUPS, flagList } from '../../server/config/index.js'
-import { completeSubcommands } from './common/candidates.js'
-import { helpLines } from './common/columns.js'
-import { boolFlag, textFlag } from './common/flags.js'
-import { withProgramName } from './common/program.js'
-import { groupHelp } from './common/run.js'
+import { COMMAND_SUMMARIES, FLAG_GROUPS, flagList } from '../../server/config/index.ts'
+import { completeSubcommands } from './common/candidates.ts'
+import { helpLines } from './common/columns.ts'
+import { boolFlag, textFlag } from './common/flags.ts'
+import { withProgramName } from './common/program.ts'
+import { groupHelp } from './common/run.ts'
 
 const COMMANDS_BY_TASK = {
   'Read and write keys': ['get', 'put', 'del', 'txn', 'watch', 'lease', 'lock', 'elect'],

@@ -1,8 +1,8 @@
 // Runs a server with the given configuration until a signal ends it.
 
-import { shownArguments } from '../../base/index.js'
-import { schedulerOf } from '../../env/index.js'
-import type { DeferredLogLine, LoggingConfig, RunOutcome } from '../../server/config/index.js'
+import { shownArguments } from '../../base/index.ts'
+import { schedulerOf } from '../../env/index.ts'
+import type { DeferredLogLine, LoggingConfig, RunOutcome } from '../../server/config/index.ts'
 import {
   type Collector,
   EARLY_LOGGING,
@@ -38,19 +38,19 @@ import {
   trimHeap,
   unsyncedFileSystem,
   warnOfHostLimits,
-} from '../../host/index.js'
-import { MetricsRegistry, addProcessMetrics, addThreadMetrics } from '../../telemetry/metrics/index.js'
-import { MemoryBudget, type ServerEnvironment, ServerRunner, startFailure } from '../../server/index.js'
-import { sourceFinder } from '../launch/index.js'
-import { withProgramName } from './common/program.js'
-import { loadServerConfig } from './common/server-config.js'
-import { waitForLeaveCommand } from './leave-hook.js'
+} from '../../host/index.ts'
+import { MetricsRegistry, addProcessMetrics, addThreadMetrics } from '../../telemetry/metrics/index.ts'
+import { MemoryBudget, type ServerEnvironment, ServerRunner, startFailure } from '../../server/index.ts'
+import { sourceFinder } from '../launch/index.ts'
+import { withProgramName } from './common/program.ts'
+import { loadServerConfig } from './common/server-config.ts'
+import { waitForLeaveCommand } from './leave-hook.ts'
 
 /** Used if the system does not report how many files a process may open. */
 const OPEN_FILES_DEFAULT = 20_000
 const clock = { ...systemClock, wasOnlyPreempted }
 
-export { claimDirectory } from './claim-directory.js'
+export { claimDirectory } from './claim-directory.ts'
 
 /** Arranges for `shutdown` to run when the server has to stop, and then ends the process. */
 export type OnStop = (logger: ProcessLogger, shutdown: () => Promise<void>) => unknown
@@ -127,7 +127,7 @@ function hostOf(
     commandLine: shownArguments(process.argv),
     machine: { nodeVersion: process.version, os: goOs(), arch: goArch(), processors: processorCounts() },
     memory: new MemoryBudget(config, processMemory(1, collector)),
-    archives: async () => (await import('./backup/newest.js')).archivesForBootstrap,
+    archives: async () => (await import('./backup/newest.ts')).archivesForBootstrap,
     loadProfiler: () => loadProfiler(clock, sourceFinder()),
     openFilesMax: openFileLimit() ?? OPEN_FILES_DEFAULT,
     // A member that has run `quorate leave` also gets here, if no other member confirms in time why it was removed.

@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events'
 import t from 'tap'
-import { exitOnSignalAsPid1, ignoreSignals } from './signals.js'
+import { exitOnSignalAsPid1, ignoreSignals } from './signals.ts'
 
 const listenedTo = (platform: string, execArgv: readonly string[], options?: string): string[] => {
   const signals: string[] = []

@@ -1,12 +1,12 @@
-import { memberDirIn, snapDirIn, walDirIn } from '../../storage/index.js'
-import { nodeFileSystem, openLogger, systemClock } from '../../host/index.js'
-import { restoreSnapshot } from '../../backup/snapshot/index.js'
-import { mustBeFile } from './common/file-error.js'
-import { boolFlag, uintFlag } from './common/flags.js'
-import { FORMAT_FLAG, IGNORED_FLAGS } from './common/format.js'
-import { BUMP_FLAGS, NEW_MEMBER_FLAGS, newMemberOf, revisionBumpOf } from './common/new-member.js'
-import { ProgressLine } from './common/progress.js'
-import { type Subcommand, onlyArgument } from './common/run.js'
+import { memberDirIn, snapDirIn, walDirIn } from '../../storage/index.ts'
+import { nodeFileSystem, openLogger, systemClock } from '../../host/index.ts'
+import { restoreSnapshot } from '../../backup/snapshot/index.ts'
+import { mustBeFile } from './common/file-error.ts'
+import { boolFlag, uintFlag } from './common/flags.ts'
+import { FORMAT_FLAG, IGNORED_FLAGS } from './common/format.ts'
+import { BUMP_FLAGS, NEW_MEMBER_FLAGS, newMemberOf, revisionBumpOf } from './common/new-member.ts'
+import { ProgressLine } from './common/progress.ts'
+import { type Subcommand, onlyArgument } from './common/run.ts'
 
 export const restore: Subcommand = {
   usage: '<filename> --data-dir {output dir} [flags]',

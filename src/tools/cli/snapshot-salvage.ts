@@ -2,15 +2,15 @@
 
 import { realpath } from 'node:fs/promises'
 import { dirname, sep } from 'node:path'
-import { memberDirIn, walDirIn } from '../../storage/index.js'
-import { type Key, escapeKey } from '../../base/index.js'
-import { nodeFileSystem, systemClock } from '../../host/index.js'
-import { type SalvageFinding, salvageDataDir } from '../../backup/snapshot/index.js'
-import { encryptionKeysFromFlags } from './common/encryption-keys.js'
-import { fileError, isDirectory } from './common/file-error.js'
-import type { FlagValues } from './common/flags.js'
-import { CommandFailed, badArguments } from './common/run.js'
-import { outputTargetOf } from './common/snapshot-output.js'
+import { memberDirIn, walDirIn } from '../../storage/index.ts'
+import { type Key, escapeKey } from '../../base/index.ts'
+import { nodeFileSystem, systemClock } from '../../host/index.ts'
+import { type SalvageFinding, salvageDataDir } from '../../backup/snapshot/index.ts'
+import { encryptionKeysFromFlags } from './common/encryption-keys.ts'
+import { fileError, isDirectory } from './common/file-error.ts'
+import type { FlagValues } from './common/flags.ts'
+import { CommandFailed, badArguments } from './common/run.ts'
+import { outputTargetOf } from './common/snapshot-output.ts'
 
 /** Exit codes of a salvage that wrote its snapshot, but lost data: all losses are listed, or there may be more. */
 const LOSSES_LISTED = 2

@@ -1,8 +1,8 @@
-import { type SnapshotStatus, snapshotStatus } from '../../backup/snapshot/index.js'
-import { humanBytes } from '../../server/config/index.js'
-import { type OutputField, FORMAT_FLAG, IGNORED_FLAGS, checkFormat, formatRow } from './common/format.js'
-import { type Subcommand, onlyArgument } from './common/run.js'
-import { readSnapshotFile } from './common/snapshot-file.js'
+import { type SnapshotStatus, snapshotStatus } from '../../backup/snapshot/index.ts'
+import { humanBytes } from '../../server/config/index.ts'
+import { type OutputField, FORMAT_FLAG, IGNORED_FLAGS, checkFormat, formatRow } from './common/format.ts'
+import { type Subcommand, onlyArgument } from './common/run.ts'
+import { readSnapshotFile } from './common/snapshot-file.ts'
 
 export const status: Subcommand = {
   usage: '<filename> [flags]',

@@ -1,14 +1,14 @@
 // `quorate snapshot save|status|restore`, compatible with etcdctl and etcdutl.
 
-import { keepIgnoredSignals } from '../../host/index.js'
-import type { Command } from './command.js'
-import { EMULATED_TOOL } from './common/program.js'
-import { exitWith, runGroup } from './common/run.js'
-import { expandHelp, splitCommand } from './common/split-command.js'
-import { GLOBAL_FLAGS } from './etcdctl/global-flags.js'
-import { restore } from './snapshot-restore.js'
-import { save } from './snapshot-save.js'
-import { status } from './snapshot-status.js'
+import { keepIgnoredSignals } from '../../host/index.ts'
+import type { Command } from './command.ts'
+import { EMULATED_TOOL } from './common/program.ts'
+import { exitWith, runGroup } from './common/run.ts'
+import { expandHelp, splitCommand } from './common/split-command.ts'
+import { GLOBAL_FLAGS } from './etcdctl/global-flags.ts'
+import { restore } from './snapshot-restore.ts'
+import { save } from './snapshot-save.ts'
+import { status } from './snapshot-status.ts'
 
 /** Scripts for etcdctl up to 3.5 pass their connection flags to all three commands. */
 const IGNORING = { globalFlags: GLOBAL_FLAGS }

@@ -7,9 +7,9 @@ import {
   RESTART_CODE,
   STOP_MS,
   type Standing,
-} from '../../server/supervisor/messages.js'
-import type { OnStop } from './serve.js'
-import { ignoreSignals } from './signals.js'
+} from '../../server/supervisor/messages.ts'
+import type { OnStop } from './serve.ts'
+import { ignoreSignals } from './signals.ts'
 
 /**
  * Ctrl-C, systemd and `kill` of a process group send these to the program and its member together. The program still
@@ -32,7 +32,7 @@ export async function serveParent(): Promise<void> {
   // The parent may have died while this process was loading.
   if (!process.connected) stop()
   const [setup] = (await once(process, 'message')) as [MemberSetup]
-  const { claimDirectory, serve } = await import('./serve.js')
+  const { claimDirectory, serve } = await import('./serve.ts')
   const claim = await claimDirectory(setup, tell)
   if ('exitCode' in claim) process.exit(claim.exitCode)
   // A successful exit that the parent did not ask for means that the member was removed. The other workers must find

@@ -1,13 +1,13 @@
 // `quorate verify --plan`: prints what the next start of a member with these flags would do, and changes nothing.
 
-import { formatMs, errorText } from '../../base/index.js'
-import { type ExitOutcome, humanBytes } from '../../server/config/index.js'
-import { silentLogger } from '../../env/index.js'
-import { lookupHost, nodeFileSystem, nodeDirectories, processMemory, systemClock } from '../../host/index.js'
-import { MetricsRegistry } from '../../telemetry/metrics/index.js'
-import { type StartForecast, type ForecastStep, MemoryBudget, forecastStart } from '../../server/index.js'
-import { Exit } from './common/run.js'
-import { loadServerConfig } from './common/server-config.js'
+import { formatMs, errorText } from '../../base/index.ts'
+import { type ExitOutcome, humanBytes } from '../../server/config/index.ts'
+import { silentLogger } from '../../env/index.ts'
+import { lookupHost, nodeFileSystem, nodeDirectories, processMemory, systemClock } from '../../host/index.ts'
+import { MetricsRegistry } from '../../telemetry/metrics/index.ts'
+import { type StartForecast, type ForecastStep, MemoryBudget, forecastStart } from '../../server/index.ts'
+import { Exit } from './common/run.ts'
+import { loadServerConfig } from './common/server-config.ts'
 
 /** `words` are the server's flags. Resolves with exit code 1 if the start would be refused, or lacks space. */
 export async function verifyPlan(words: readonly string[]): Promise<number> {

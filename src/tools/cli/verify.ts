@@ -2,18 +2,18 @@
 // furthest.
 
 import { readdir, stat } from 'node:fs/promises'
-import { chownToDirectoryOwner, nodeFileSystem, systemClock } from '../../host/index.js'
-import { type VerifiedDir, dirsWithNewestLog, verifyDataDir } from '../../backup/snapshot/index.js'
-import { STORE_DIRECTORIES, silentLogger } from '../../env/index.js'
-import type { Command } from './command.js'
-import { ENCRYPTION_KEYS_FLAG, encryptionKeysFromFlags } from './common/encryption-keys.js'
-import { findingJson, findingLine } from './common/findings.js'
-import { boolFlag, textFlag } from './common/flags.js'
-import { JSON_FLAG, wantsJson } from './common/format.js'
-import { ProgressLine } from './common/progress.js'
-import { ReadProgress, type SizedFile } from './common/read-progress.js'
-import { CommandFailed, type Subcommand, badArguments, refuseArguments, runSubcommand } from './common/run.js'
-import { memberDirIn, memberPathFilter, walDirIn } from '../../storage/index.js'
+import { chownToDirectoryOwner, nodeFileSystem, systemClock } from '../../host/index.ts'
+import { type VerifiedDir, dirsWithNewestLog, verifyDataDir } from '../../backup/snapshot/index.ts'
+import { STORE_DIRECTORIES, silentLogger } from '../../env/index.ts'
+import type { Command } from './command.ts'
+import { ENCRYPTION_KEYS_FLAG, encryptionKeysFromFlags } from './common/encryption-keys.ts'
+import { findingJson, findingLine } from './common/findings.ts'
+import { boolFlag, textFlag } from './common/flags.ts'
+import { JSON_FLAG, wantsJson } from './common/format.ts'
+import { ProgressLine } from './common/progress.ts'
+import { ReadProgress, type SizedFile } from './common/read-progress.ts'
+import { CommandFailed, type Subcommand, badArguments, refuseArguments, runSubcommand } from './common/run.ts'
+import { memberDirIn, memberPathFilter, walDirIn } from '../../storage/index.ts'
 
 const command: Subcommand = {
   usage: '--data-dir {dir} [--data-dir {dir} ...] [flags]',
@@ -103,7 +103,7 @@ const writeSeveral = (dirs: readonly VerifiedDir[], isJson: boolean): void => {
 export const verify: Command = async (words) => {
   const asksForHelp = words.some((word) => word === '--help' || word === '-h')
   if (asksForHelp || !words.some(isPlanFlag)) return runSubcommand('quorate verify', command, words)
-  return (await import('./verify-plan.js')).verifyPlan(words.filter((word) => !isPlanFlag(word)))
+  return (await import('./verify-plan.ts')).verifyPlan(words.filter((word) => !isPlanFlag(word)))
 }
 
 const isPlanFlag = (word: string): boolean => word === '--plan' || word === '--plan=true'

@@ -1,11 +1,11 @@
 // `quorate version`: the release of quorate, and the version of etcd that it reports to clients.
 
-import { BUILD } from '../../base/index.js'
-import { goArch, goOs } from '../../host/index.js'
-import { BUILD_LINES, SERVER_VERSION } from '../../server/config/index.js'
-import type { Command } from './command.js'
-import { JSON_FLAG, wantsJson } from './common/format.js'
-import { type Subcommand, refuseArguments, runSubcommand } from './common/run.js'
+import { BUILD } from '../../base/index.ts'
+import { goArch, goOs } from '../../host/index.ts'
+import { BUILD_LINES, SERVER_VERSION } from '../../server/config/index.ts'
+import type { Command } from './command.ts'
+import { JSON_FLAG, wantsJson } from './common/format.ts'
+import { type Subcommand, refuseArguments, runSubcommand } from './common/run.ts'
 
 const command: Subcommand = {
   usage: '[flags]',

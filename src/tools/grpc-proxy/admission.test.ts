@@ -1,10 +1,10 @@
 import t from 'tap'
-import { closeSource, type MessageSource, type UnaryCall } from '../../env/index.js'
-import { HandClock } from '#support/env.js'
-import { errors } from '../../proto/index.js'
-import { ProxyAdmissionControl } from './admission.js'
-import { PROXY_LIMITS } from './limits.js'
-import type { EncodedProxyResponse } from './relay.js'
+import { closeSource, type MessageSource, type UnaryCall } from '../../env/index.ts'
+import { HandClock } from '#support/env.ts'
+import { errors } from '../../proto/index.ts'
+import { ProxyAdmissionControl } from './admission.ts'
+import { PROXY_LIMITS } from './limits.ts'
+import type { EncodedProxyResponse } from './relay.ts'
 
 const { commonCalls, admittedBytes, windowBytes, callBytes } = PROXY_LIMITS
 const LARGE = new Uint8Array(windowBytes)

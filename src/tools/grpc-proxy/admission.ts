@@ -13,10 +13,10 @@ import {
   joinParts,
   type Status,
   type UnaryCall,
-} from '../../env/index.js'
-import { errors } from '../../proto/index.js'
-import { PROXY_LIMITS } from './limits.js'
-import type { EncodedProxyResponse } from './relay.js'
+} from '../../env/index.ts'
+import { errors } from '../../proto/index.ts'
+import { PROXY_LIMITS } from './limits.ts'
+import type { EncodedProxyResponse } from './relay.ts'
 
 /** Smaller responses stop counting when they are sent, not when they are read. The gRPC server bounds those itself. */
 const COUNTED_BYTES_MIN = 4096

@@ -2,10 +2,10 @@
 //
 // Differs: the messages of the Auth service are logged without content, since they hold passwords and tokens.
 
-import type { Codec, Logger, Service } from '../../env/index.js'
-import { etcdserverpb } from '../../proto/index.js'
-import { type JsonCodec, gatewayRoutes } from '../../proto/json/index.js'
-import { AdmittedResponse } from './admission.js'
+import type { Codec, Logger, Service } from '../../env/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
+import { type JsonCodec, gatewayRoutes } from '../../proto/json/index.ts'
+import { AdmittedResponse } from './admission.ts'
 
 /** Larger messages are logged without content. */
 export const CONTENT_BYTES_MAX = 64 * 1024

@@ -7,15 +7,15 @@ import {
   type MemberLink,
   type ResponseListener,
   type Status,
-} from '../../env/index.js'
-import { HandClock } from '#support/env.js'
-import { errors } from '../../proto/index.js'
-import { type ExchangeContext, UnaryExchange } from './exchange.js'
-import { Puller } from '#support/api/invoker.js'
-import { matches } from '#support/match.js'
-import { RelayedResponse, LargeResponseBudget } from './large-responses.js'
-import { PROXY_LIMITS } from './limits.js'
-import { UpstreamLinks } from './links.js'
+} from '../../env/index.ts'
+import { HandClock } from '#support/env.ts'
+import { errors } from '../../proto/index.ts'
+import { type ExchangeContext, UnaryExchange } from './exchange.ts'
+import { Puller } from '#support/api/invoker.ts'
+import { matches } from '#support/match.ts'
+import { RelayedResponse, LargeResponseBudget } from './large-responses.ts'
+import { PROXY_LIMITS } from './limits.ts'
+import { UpstreamLinks } from './links.ts'
 
 const { windowBytes, readAheadBytes, responseBytes, unreadMs } = PROXY_LIMITS
 const OK: Status = { code: Code.ok, message: '' }

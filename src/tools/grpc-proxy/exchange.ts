@@ -10,11 +10,11 @@ import {
   type MemberLink,
   type ResponseListener,
   type Status,
-} from '../../env/index.js'
-import { errors } from '../../proto/index.js'
-import { RelayedResponse, type LargeResponseBudget, type ResponseReservation } from './large-responses.js'
-import { PROXY_LIMITS } from './limits.js'
-import type { LinkWaiter, UpstreamLinks } from './links.js'
+} from '../../env/index.ts'
+import { errors } from '../../proto/index.ts'
+import { RelayedResponse, type LargeResponseBudget, type ResponseReservation } from './large-responses.ts'
+import { PROXY_LIMITS } from './limits.ts'
+import type { LinkWaiter, UpstreamLinks } from './links.ts'
 
 /** State that all unary calls share. */
 export interface ExchangeContext {

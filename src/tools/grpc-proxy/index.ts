@@ -1,3 +1,3 @@
-export { PROXY_LIMITS } from './limits.js'
-export { GrpcProxy, type ProxyOptions } from './proxy.js'
-export { Upstream } from './upstream.js'
+export { PROXY_LIMITS } from './limits.ts'
+export { GrpcProxy, type ProxyOptions } from './proxy.ts'
+export { Upstream } from './upstream.ts'

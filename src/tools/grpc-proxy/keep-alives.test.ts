@@ -1,11 +1,11 @@
 import t from 'tap'
-import type { LeaseId } from '../../base/index.js'
-import type { MemberLink, ResponseListener } from '../../env/index.js'
-import { errors, etcdserverpb } from '../../proto/index.js'
-import { HandClock } from '#support/env.js'
-import { KeepAliveProxy } from './keep-alives.js'
-import { PROXY_LIMITS } from './limits.js'
-import { Upstream } from './upstream.js'
+import type { LeaseId } from '../../base/index.ts'
+import type { MemberLink, ResponseListener } from '../../env/index.ts'
+import { errors, etcdserverpb } from '../../proto/index.ts'
+import { HandClock } from '#support/env.ts'
+import { KeepAliveProxy } from './keep-alives.ts'
+import { PROXY_LIMITS } from './limits.ts'
+import { Upstream } from './upstream.ts'
 
 /** Renews on one call for each list of ids. The member's TTL counts its renewals. */
 async function renew(calls: readonly (readonly number[])[]): Promise<string[][]> {

@@ -5,7 +5,7 @@
 // (keep-alives.test.ts).
 // Differs: etcd's proxy renews on a schedule of its own, which keeps a lease alive after its client has fallen silent.
 
-import { type LeaseId, RingQueue, TextMap } from '../../base/index.js'
+import { type LeaseId, RingQueue, TextMap } from '../../base/index.ts'
 import {
   type CallHeaders,
   type Clock,
@@ -14,12 +14,12 @@ import {
   type StreamHandler,
   pause,
   markExceptionsFatal,
-} from '../../env/index.js'
-import { errors, etcdserverpb } from '../../proto/index.js'
-import { isMemberUnavailable, isRetryableRefusal } from './exchange.js'
-import { PROXY_LIMITS } from './limits.js'
-import { headersOf, statusFor } from './relay.js'
-import { type Upstream } from './upstream.js'
+} from '../../env/index.ts'
+import { errors, etcdserverpb } from '../../proto/index.ts'
+import { isMemberUnavailable, isRetryableRefusal } from './exchange.ts'
+import { PROXY_LIMITS } from './limits.ts'
+import { headersOf, statusFor } from './relay.ts'
+import { type Upstream } from './upstream.ts'
 
 type Request = etcdserverpb.LeaseKeepAliveRequest
 type Response = etcdserverpb.LeaseKeepAliveResponse

@@ -2,8 +2,8 @@
 //
 // Without a namespace, ordering or leasing, a fast path forwards responses undecoded, and allocates no Promise.
 
-import { copyBytes } from '../../base/index.js'
-import { type TypedMethod, etcdErrorFromCode } from '../../client/index.js'
+import { copyBytes } from '../../base/index.ts'
+import { type TypedMethod, etcdErrorFromCode } from '../../client/index.ts'
 import {
   Code,
   type Method,
@@ -12,13 +12,13 @@ import {
   type UnaryCall,
   streamMethod,
   unaryMethod,
-} from '../../env/index.js'
-import { MalformedMessage, etcdserverpb, messageOf, requestKindOf } from '../../proto/index.js'
-import type { ProxyAdmissionControl } from './admission.js'
-import { type OutcomeListener, type MethodRoute, UnaryExchange } from './exchange.js'
-import type { LeasedKeyCache } from './leasing.js'
-import { PROXY_LIMITS } from './limits.js'
-import type { RequestedKeys, RangeCache } from './range-cache.js'
+} from '../../env/index.ts'
+import { MalformedMessage, etcdserverpb, messageOf, requestKindOf } from '../../proto/index.ts'
+import type { ProxyAdmissionControl } from './admission.ts'
+import { type OutcomeListener, type MethodRoute, UnaryExchange } from './exchange.ts'
+import type { LeasedKeyCache } from './leasing.ts'
+import { PROXY_LIMITS } from './limits.ts'
+import type { RequestedKeys, RangeCache } from './range-cache.ts'
 import {
   PASSTHROUGH_CODEC,
   type EncodedProxyResponse,
@@ -27,9 +27,9 @@ import {
   relayUnary,
   statusFor,
   tokenOf,
-} from './relay.js'
-import { UndecodedTxns } from './undecoded-txns.js'
-import { type CallerContext, type Upstream, routeOf } from './upstream.js'
+} from './relay.ts'
+import { UndecodedTxns } from './undecoded-txns.ts'
+import { type CallerContext, type Upstream, routeOf } from './upstream.ts'
 
 const { KVService, RangeRequest, RangeResponseCodec, RequestOp } = etcdserverpb
 const { methods } = KVService

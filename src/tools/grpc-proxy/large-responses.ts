@@ -7,7 +7,7 @@
 // Each response in flight can fill its window, so their number is bounded too. A read beyond that limit is canceled,
 // and sent again when a slot is free.
 
-import { RingQueue } from '../../base/index.js'
+import { RingQueue } from '../../base/index.ts'
 import {
   type BlockGenerator,
   type Clock,
@@ -18,8 +18,8 @@ import {
   type Status,
   type Timer,
   Wakeup,
-} from '../../env/index.js'
-import { PROXY_LIMITS } from './limits.js'
+} from '../../env/index.ts'
+import { PROXY_LIMITS } from './limits.ts'
 
 const PULL_BYTES = 128 * 1024
 /**

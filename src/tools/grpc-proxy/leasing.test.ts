@@ -1,12 +1,12 @@
 import t from 'tap'
-import { silentLogger } from '../../env/index.js'
-import { encodeLosslessText, etcdserverpb, messageOf } from '../../proto/index.js'
-import { until } from '#support/base.js'
-import { HandClock } from '#support/env.js'
-import { LeasedKeyCache } from './leasing.js'
-import type { Upstream } from './upstream.js'
-import type { WatchCoalescer } from './watch-coalescer.js'
-import type { ProxyWatcher } from './watcher.js'
+import { silentLogger } from '../../env/index.ts'
+import { encodeLosslessText, etcdserverpb, messageOf } from '../../proto/index.ts'
+import { until } from '#support/base.ts'
+import { HandClock } from '#support/env.ts'
+import { LeasedKeyCache } from './leasing.ts'
+import type { Upstream } from './upstream.ts'
+import type { WatchCoalescer } from './watch-coalescer.ts'
+import type { ProxyWatcher } from './watcher.ts'
 
 /** Fires no timer, as in a process that was stopped. */
 class LateClock extends HandClock {

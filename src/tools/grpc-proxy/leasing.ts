@@ -8,9 +8,9 @@
 // Invariant: a value is forgotten before its claim is deleted, and is not served once its lease may have expired
 // (leasing.test.ts).
 
-import { pause, markExceptionsFatal } from '../../env/index.js'
-import { NO_LEASE, TextMap, concatBytes, keyOf, untilAborted } from '../../base/index.js'
-import { addRangePrefix } from '../../client/index.js'
+import { pause, markExceptionsFatal } from '../../env/index.ts'
+import { NO_LEASE, TextMap, concatBytes, keyOf, untilAborted } from '../../base/index.ts'
+import { addRangePrefix } from '../../client/index.ts'
 import {
   encodeLosslessText,
   createRevisionOf,
@@ -19,13 +19,13 @@ import {
   leaseOf,
   messageOf,
   valueOf,
-} from '../../proto/index.js'
-import { PROXY_LIMITS } from './limits.js'
-import { type ProxySessionLease, type ProxySessionParts, holdLease, callAsProxy } from './proxy-session-lease.js'
-import type { RequestedKeys } from './range-cache.js'
-import { type CallerContext, errorFromStatus } from './upstream.js'
-import type { WatchCoalescer } from './watch-coalescer.js'
-import { ProxyWatcher, type WatcherStream } from './watcher.js'
+} from '../../proto/index.ts'
+import { PROXY_LIMITS } from './limits.ts'
+import { type ProxySessionLease, type ProxySessionParts, holdLease, callAsProxy } from './proxy-session-lease.ts'
+import type { RequestedKeys } from './range-cache.ts'
+import { type CallerContext, errorFromStatus } from './upstream.ts'
+import type { WatchCoalescer } from './watch-coalescer.ts'
+import { ProxyWatcher, type WatcherStream } from './watcher.ts'
 
 const { Compare, CompareTarget, DeleteRangeRequest, KVService, PutRequest, RangeRequest, RequestOp, TxnRequest } =
   etcdserverpb

@@ -1,6 +1,6 @@
 // The proxy's connections to members. Calls go round robin to the connected ones, and wait while there is none.
 
-import type { Clock, Logger, MemberLink, Timer } from '../../env/index.js'
+import type { Clock, Logger, MemberLink, Timer } from '../../env/index.ts'
 
 export interface LinksOptions {
   readonly clock: Clock

@@ -3,9 +3,9 @@
 //
 // Differs: etcd's proxy leaves the Lock and Election services outside of the namespace, where `Unlock` deletes any key.
 
-import { concatBytes } from '../../base/index.js'
-import { addKeyPrefix, stripKeyPrefix } from '../../client/index.js'
-import { etcdserverpb, mvccpb, v3electionpb, v3lockpb } from '../../proto/index.js'
+import { concatBytes } from '../../base/index.ts'
+import { addKeyPrefix, stripKeyPrefix } from '../../client/index.ts'
+import { etcdserverpb, mvccpb, v3electionpb, v3lockpb } from '../../proto/index.ts'
 
 const { CampaignRequest, CampaignResponse, LeaderRequest, LeaderResponse, ProclaimRequest, ResignRequest } =
   v3electionpb

@@ -1,10 +1,10 @@
 // A lease of the proxy itself: renewed while it runs, replaced when it is lost, revoked at the end.
 
-import type { LeaseId } from '../../base/index.js'
-import { withoutListenerLimit, withCombinedSignal } from '../../client/index.js'
-import { type Clock, type Logger, pause } from '../../env/index.js'
-import { etcdserverpb, messageOf } from '../../proto/index.js'
-import { type CallerContext, type Upstream } from './upstream.js'
+import type { LeaseId } from '../../base/index.ts'
+import { withoutListenerLimit, withCombinedSignal } from '../../client/index.ts'
+import { type Clock, type Logger, pause } from '../../env/index.ts'
+import { etcdserverpb, messageOf } from '../../proto/index.ts'
+import { type CallerContext, type Upstream } from './upstream.ts'
 
 const { LeaseService, LeaseGrantRequest } = etcdserverpb
 const { leaseGrant, leaseKeepAlive, leaseRevoke } = LeaseService.methods

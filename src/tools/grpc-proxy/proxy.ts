@@ -7,7 +7,7 @@ import {
   CREDENTIALS_WITHHELD_MESSAGE,
   hasPassword,
   withoutListenerLimit,
-} from '../../client/index.js'
+} from '../../client/index.ts'
 import {
   type CallGate,
   type Method,
@@ -16,20 +16,20 @@ import {
   streamMethod,
   unaryMethod,
   pause,
-} from '../../env/index.js'
-import { DirectWatchCodec, etcdserverpb, v3electionpb, v3lockpb } from '../../proto/index.js'
-import { ProxyAdmissionControl } from './admission.js'
-import { loggedService } from './call-log.js'
-import { KeepAliveProxy } from './keep-alives.js'
-import { KvProxy } from './kv.js'
-import { LeasedKeyCache } from './leasing.js'
-import { type ProxySessionParts, callAsProxy } from './proxy-session-lease.js'
-import { RangeCache } from './range-cache.js'
-import { type ProxyRegistration, ProxyRegistry } from './registry.js'
-import { relayStream, relayUnary, tokenGate, tokenOf } from './relay.js'
-import { type CallerContext, Upstream, type UpstreamOptions } from './upstream.js'
-import { ProxyWatchCall } from './watch-call.js'
-import { WatchCoalescer } from './watch-coalescer.js'
+} from '../../env/index.ts'
+import { DirectWatchCodec, etcdserverpb, v3electionpb, v3lockpb } from '../../proto/index.ts'
+import { ProxyAdmissionControl } from './admission.ts'
+import { loggedService } from './call-log.ts'
+import { KeepAliveProxy } from './keep-alives.ts'
+import { KvProxy } from './kv.ts'
+import { LeasedKeyCache } from './leasing.ts'
+import { type ProxySessionParts, callAsProxy } from './proxy-session-lease.ts'
+import { RangeCache } from './range-cache.ts'
+import { type ProxyRegistration, ProxyRegistry } from './registry.ts'
+import { relayStream, relayUnary, tokenGate, tokenOf } from './relay.ts'
+import { type CallerContext, Upstream, type UpstreamOptions } from './upstream.ts'
+import { ProxyWatchCall } from './watch-call.ts'
+import { WatchCoalescer } from './watch-coalescer.ts'
 
 const { AuthService, ClusterService, KVService, LeaseService, MaintenanceService, WatchService } = etcdserverpb
 

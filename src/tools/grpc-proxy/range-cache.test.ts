@@ -1,8 +1,8 @@
 import t from 'tap'
-import { HandClock } from '#support/env.js'
-import { etcdserverpb, messageOf } from '../../proto/index.js'
-import { PROXY_LIMITS } from './limits.js'
-import { RangeCache } from './range-cache.js'
+import { HandClock } from '#support/env.ts'
+import { etcdserverpb, messageOf } from '../../proto/index.ts'
+import { PROXY_LIMITS } from './limits.ts'
+import { RangeCache } from './range-cache.ts'
 
 const range = (key: string, end = '') =>
   messageOf(etcdserverpb.RangeRequest, { key: Buffer.from(key, 'latin1'), rangeEnd: Buffer.from(end) })

@@ -6,10 +6,10 @@
 //
 // Differs: etcd's cache is common to all users, and never learns of writes that bypass it.
 
-import { OPEN_END, TextMap, keyOf } from '../../base/index.js'
-import { type Clock, markExceptionsFatal } from '../../env/index.js'
-import { etcdserverpb } from '../../proto/index.js'
-import { PROXY_LIMITS } from './limits.js'
+import { OPEN_END, TextMap, keyOf } from '../../base/index.ts'
+import { type Clock, markExceptionsFatal } from '../../env/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
+import { PROXY_LIMITS } from './limits.ts'
 
 export interface RequestedKeys {
   readonly key: Uint8Array

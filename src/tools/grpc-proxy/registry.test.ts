@@ -1,7 +1,7 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { matches } from '#support/match.js'
-import { parseProxyRegistration } from './registry.js'
+import { seededRandom } from '#support/base.ts'
+import { matches } from '#support/match.ts'
+import { parseProxyRegistration } from './registry.ts'
 
 const VALUE = '{"Op":0,"Addr":"a:1","Metadata":"{\\"name\\":\\"n\\"}"}'
 

@@ -3,8 +3,8 @@
 //
 //   <prefix>/<address>   {"Op":0,"Addr":"<address>","Metadata":"{\"name\":\"<host name>\"}"}
 
-import { encodeLosslessText, etcdserverpb, messageOf, decodeLosslessText, valueOf } from '../../proto/index.js'
-import { type ProxySessionParts, holdLease, callAsProxy } from './proxy-session-lease.js'
+import { encodeLosslessText, etcdserverpb, messageOf, decodeLosslessText, valueOf } from '../../proto/index.ts'
+import { type ProxySessionParts, holdLease, callAsProxy } from './proxy-session-lease.ts'
 
 const { KVService, Member, MemberListResponse, PutRequest, RangeRequest } = etcdserverpb
 const LIST_MS = 1000

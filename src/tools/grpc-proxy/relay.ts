@@ -1,6 +1,6 @@
 // Ties a call of a client to the work that serves it: headers, cancellation, back-pressure and errors.
 
-import { EtcdError, statusOf } from '../../client/index.js'
+import { EtcdError, statusOf } from '../../client/index.ts'
 import {
   type ServerCall,
   type CallGate,
@@ -14,10 +14,10 @@ import {
   type StreamCall,
   type StreamHandler,
   type UnaryCall,
-} from '../../env/index.js'
-import { ALLOW_STALE, errors } from '../../proto/index.js'
-import { PROXY_LIMITS } from './limits.js'
-import type { CallerContext } from './upstream.js'
+} from '../../env/index.ts'
+import { ALLOW_STALE, errors } from '../../proto/index.ts'
+import { PROXY_LIMITS } from './limits.ts'
+import type { CallerContext } from './upstream.ts'
 
 export const tokenOf = (metadata: CallMetadata): string | undefined =>
   metadata.get('token') ?? metadata.get('authorization')

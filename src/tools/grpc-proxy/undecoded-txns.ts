@@ -1,8 +1,8 @@
 // Lets the proxy forward a large transaction with many items as it arrived. Decoded, it could take a hundred times its
 // size. The proxy cannot refuse it instead, since only the members know their `--max-txn-ops`.
 
-import { etcdserverpb } from '../../proto/index.js'
-import { CONTENT_BYTES_MAX } from './call-log.js'
+import { etcdserverpb } from '../../proto/index.ts'
+import { CONTENT_BYTES_MAX } from './call-log.ts'
 
 const { TxnRequest, TxnRequestCodec } = etcdserverpb
 const weigh = TxnRequestCodec.decodedBytes!

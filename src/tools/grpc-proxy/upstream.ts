@@ -1,9 +1,9 @@
 // The proxy's client for the cluster: unary and streaming calls with decoded messages, with `--namespace` applied.
 
-import { RingQueue, untilAborted } from '../../base/index.js'
-import { type EtcdError, type TypedMethod, type ServiceName, etcdErrorFromCode } from '../../client/index.js'
-import { type CallHeaders, Code, type MemberLink, type Status, pause } from '../../env/index.js'
-import { methodKindOf } from '../../proto/index.js'
+import { RingQueue, untilAborted } from '../../base/index.ts'
+import { type EtcdError, type TypedMethod, type ServiceName, etcdErrorFromCode } from '../../client/index.ts'
+import { type CallHeaders, Code, type MemberLink, type Status, pause } from '../../env/index.ts'
+import { methodKindOf } from '../../proto/index.ts'
 import {
   type ExchangeContext,
   type OutcomeListener,
@@ -11,11 +11,11 @@ import {
   UnaryExchange,
   isMemberUnavailable,
   isRetryableRefusal,
-} from './exchange.js'
-import { LargeResponseBudget } from './large-responses.js'
-import { PROXY_LIMITS } from './limits.js'
-import { UpstreamLinks, type LinksOptions } from './links.js'
-import { intoNamespace, outOfNamespace } from './namespace.js'
+} from './exchange.ts'
+import { LargeResponseBudget } from './large-responses.ts'
+import { PROXY_LIMITS } from './limits.ts'
+import { UpstreamLinks, type LinksOptions } from './links.ts'
+import { intoNamespace, outOfNamespace } from './namespace.ts'
 
 /** The headers and the cancellation signal of the client on whose behalf a request is sent. */
 export interface CallerContext {

@@ -3,13 +3,13 @@
 // Events are never queued for a slow client. Its watchers are detached from their feeds (the shared watches on the
 // cluster, see watch-coalescer.ts), and resume from the cluster's history when it reads again.
 
-import { NO_CLUSTER, RingQueue } from '../../base/index.js'
-import { type CallHeaders, Code, type Status, type StreamCall, type StreamHandler } from '../../env/index.js'
-import { createdRevision, errors, etcdserverpb, messageOf } from '../../proto/index.js'
-import { PROXY_LIMITS } from './limits.js'
-import { headersOf } from './relay.js'
-import type { WatchCoalescer } from './watch-coalescer.js'
-import { NO_WATCH, ProxyWatcher, type WatcherStream } from './watcher.js'
+import { NO_CLUSTER, RingQueue } from '../../base/index.ts'
+import { type CallHeaders, Code, type Status, type StreamCall, type StreamHandler } from '../../env/index.ts'
+import { createdRevision, errors, etcdserverpb, messageOf } from '../../proto/index.ts'
+import { PROXY_LIMITS } from './limits.ts'
+import { headersOf } from './relay.ts'
+import type { WatchCoalescer } from './watch-coalescer.ts'
+import { NO_WATCH, ProxyWatcher, type WatcherStream } from './watcher.ts'
 
 /** A watcher to create, the id of one to cancel, or a progress request. */
 type QueuedRequest = ProxyWatcher | bigint | 'progress'

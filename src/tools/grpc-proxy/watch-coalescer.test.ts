@@ -1,10 +1,10 @@
 // Random histories of clients that come, stall and leave, before members that lag, compact and break their streams.
 import assert from 'node:assert/strict'
 import t from 'tap'
-import { type ClusterId, type Key, type MemberId, NO_CLUSTER, keyOf } from '../../base/index.js'
-import { seededRandom, seedsToRun } from '#support/base.js'
-import { Code, type StreamCall, noMetrics } from '../../env/index.js'
-import { HandClock } from '#support/env.js'
+import { type ClusterId, type Key, type MemberId, NO_CLUSTER, keyOf } from '../../base/index.ts'
+import { seededRandom, seedsToRun } from '#support/base.ts'
+import { Code, type StreamCall, noMetrics } from '../../env/index.ts'
+import { HandClock } from '#support/env.ts'
 import {
   encodeDeletion,
   errors,
@@ -13,11 +13,11 @@ import {
   messageOf,
   modRevisionOf,
   mvccpb,
-} from '../../proto/index.js'
-import { PROXY_LIMITS } from './limits.js'
-import { type CallerContext, type Upstream, errorFromStatus } from './upstream.js'
-import { ProxyWatchCall } from './watch-call.js'
-import { WatchCoalescer } from './watch-coalescer.js'
+} from '../../proto/index.ts'
+import { PROXY_LIMITS } from './limits.ts'
+import { type CallerContext, type Upstream, errorFromStatus } from './upstream.ts'
+import { ProxyWatchCall } from './watch-call.ts'
+import { WatchCoalescer } from './watch-coalescer.ts'
 
 const { WatchCreateRequest, WatchRequest, WatchResponse } = etcdserverpb
 type WatchResponse = etcdserverpb.WatchResponse

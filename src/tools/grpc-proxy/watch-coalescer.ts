@@ -14,14 +14,14 @@
 // Rejected: checking a joining watcher with a read, as etcd does. That costs a call, counts all keys of the range, and
 // authorizes a different request from the one that was made.
 
-import { TextMap } from '../../base/index.js'
-import { type Clock, type Counter, type Metrics, markExceptionsFatal } from '../../env/index.js'
-import { SharedWatchResponse, type etcdserverpb, messageOf } from '../../proto/index.js'
-import { PROXY_LIMITS } from './limits.js'
-import { type Upstream } from './upstream.js'
-import { WatchLane, type WatchLaneOwner, type WatchWorkSteps } from './watch-lane.js'
-import { lowerHeaderRevisions, responsesFromRevision, eventRevisionOf, splitWatchResponse } from './watch-pieces.js'
-import type { SharedWatchFeed, ProxyWatcher } from './watcher.js'
+import { TextMap } from '../../base/index.ts'
+import { type Clock, type Counter, type Metrics, markExceptionsFatal } from '../../env/index.ts'
+import { SharedWatchResponse, type etcdserverpb, messageOf } from '../../proto/index.ts'
+import { PROXY_LIMITS } from './limits.ts'
+import { type Upstream } from './upstream.ts'
+import { WatchLane, type WatchLaneOwner, type WatchWorkSteps } from './watch-lane.ts'
+import { lowerHeaderRevisions, responsesFromRevision, eventRevisionOf, splitWatchResponse } from './watch-pieces.ts'
+import type { SharedWatchFeed, ProxyWatcher } from './watcher.ts'
 
 type WatchResponse = etcdserverpb.WatchResponse
 

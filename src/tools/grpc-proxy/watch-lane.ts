@@ -5,7 +5,7 @@
 // over several event-loop turns if needed, while flow control pauses the member. A slow client never pauses the lane:
 // its watchers are detached from their feeds instead.
 
-import { RingQueue, TextMap } from '../../base/index.js'
+import { RingQueue, TextMap } from '../../base/index.ts'
 import {
   type CallHeaders,
   type Clock,
@@ -15,13 +15,13 @@ import {
   type Timer,
   pause,
   markExceptionsFatal,
-} from '../../env/index.js'
-import { etcdserverpb, messageOf } from '../../proto/index.js'
-import { isMemberUnavailable, isRetryableRefusal } from './exchange.js'
-import { PROXY_LIMITS } from './limits.js'
-import { statusFor } from './relay.js'
-import { type Upstream } from './upstream.js'
-import { SharedWatchFeed, type FeedLane, NO_WATCH, type ProxyWatcher } from './watcher.js'
+} from '../../env/index.ts'
+import { etcdserverpb, messageOf } from '../../proto/index.ts'
+import { isMemberUnavailable, isRetryableRefusal } from './exchange.ts'
+import { PROXY_LIMITS } from './limits.ts'
+import { statusFor } from './relay.ts'
+import { type Upstream } from './upstream.ts'
+import { SharedWatchFeed, type FeedLane, NO_WATCH, type ProxyWatcher } from './watcher.ts'
 
 const { WatchRequest, WatchResponseCodec, WatchService } = etcdserverpb
 type WatchResponse = etcdserverpb.WatchResponse

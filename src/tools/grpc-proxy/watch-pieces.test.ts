@@ -1,9 +1,9 @@
 import t from 'tap'
-import { type Key, NO_LEASE } from '../../base/index.js'
-import { seededRandom, seedsToRun } from '#support/base.js'
-import { encodeDeletion, encodeKeyValue, etcdserverpb, messageOf, mvccpb } from '../../proto/index.js'
-import { PROXY_LIMITS } from './limits.js'
-import { lowerHeaderRevisions, eventRevisionOf, splitWatchResponse } from './watch-pieces.js'
+import { type Key, NO_LEASE } from '../../base/index.ts'
+import { seededRandom, seedsToRun } from '#support/base.ts'
+import { encodeDeletion, encodeKeyValue, etcdserverpb, messageOf, mvccpb } from '../../proto/index.ts'
+import { PROXY_LIMITS } from './limits.ts'
+import { lowerHeaderRevisions, eventRevisionOf, splitWatchResponse } from './watch-pieces.ts'
 
 t.test('pieces have whole revisions in order, and only a single revision exceeds the limit', async (t) => {
   for (const seed of seedsToRun(10)) {

@@ -1,8 +1,8 @@
 // Cuts the watch responses of a member between revisions, and gives each a header that fits its events.
 
-import { SharedWatchResponse, etcdserverpb, messageOf, modRevisionOf, mvccpb } from '../../proto/index.js'
-import { PROXY_LIMITS } from './limits.js'
-import type { WatchWorkSteps } from './watch-lane.js'
+import { SharedWatchResponse, etcdserverpb, messageOf, modRevisionOf, mvccpb } from '../../proto/index.ts'
+import { PROXY_LIMITS } from './limits.ts'
+import type { WatchWorkSteps } from './watch-lane.ts'
 
 type WatchResponse = etcdserverpb.WatchResponse
 

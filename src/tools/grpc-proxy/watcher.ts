@@ -1,8 +1,8 @@
 // A watcher of a client, and the watch on a member (feed) that brings its events.
 
-import { type Key, bytesOfKey, keyOf } from '../../base/index.js'
-import type { CallHeaders, Status } from '../../env/index.js'
-import { etcdserverpb } from '../../proto/index.js'
+import { type Key, bytesOfKey, keyOf } from '../../base/index.ts'
+import type { CallHeaders, Status } from '../../env/index.ts'
+import { etcdserverpb } from '../../proto/index.ts'
 
 type CreateRequest = etcdserverpb.WatchCreateRequest
 type WatchResponse = etcdserverpb.WatchResponse

@@ -22,8 +22,8 @@ import {
 import { createRequire } from 'node:module'
 import { basename, dirname, join } from 'node:path'
 import { Script } from 'node:vm'
-import { embeddedFiles } from '../../base/index.js'
-import { cacheDirectory, codeCacheFileName, removeOldCodeCaches } from './compiled-code.js'
+import { embeddedFiles } from '../../base/index.ts'
+import { cacheDirectory, codeCacheFileName, removeOldCodeCaches } from './compiled-code.ts'
 
 export type Exports = Readonly<Record<string, unknown>>
 

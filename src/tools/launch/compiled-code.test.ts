@@ -11,9 +11,9 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { temporaryDirectory } from '#support/host.js'
-import { cacheDirectory, codeCacheFileName, removeOldCodeCaches } from './compiled-code.js'
-import { lacks } from '#support/host/platform.js'
+import { temporaryDirectory } from '#support/host.ts'
+import { cacheDirectory, codeCacheFileName, removeOldCodeCaches } from './compiled-code.ts'
+import { lacks } from '#support/host/platform.ts'
 
 const NODE = 'v24.1.0-x64-0a1b2c3d-1000'
 const us = process.getuid?.() ?? 0

@@ -3,7 +3,7 @@
 import { existsSync, lstatSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { enableCompileCache } from 'node:module'
 import { isAbsolute, join, resolve } from 'node:path'
-import { errorCode } from '../../base/index.js'
+import { errorCode } from '../../base/index.ts'
 
 /**
  * Cache files above this age are removed when a new one is written. Each installation and Node.js version leaves about

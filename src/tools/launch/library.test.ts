@@ -3,11 +3,11 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
-import { until } from '#support/base.js'
-import { temporaryDirectory } from '#support/host.js'
-import { loadScript } from './cached-script.js'
-import { loadLibrary } from './library.js'
-import { lacks } from '#support/host/platform.js'
+import { until } from '#support/base.ts'
+import { temporaryDirectory } from '#support/host.ts'
+import { loadScript } from './cached-script.ts'
+import { loadLibrary } from './library.ts'
+import { lacks } from '#support/host/platform.ts'
 
 const SOURCE = `const { join } = require('node:path')
 exports.startIt = async (a, b) => [a + b, join(__dirname, 'x')]

@@ -4,8 +4,8 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { runInThisContext } from 'node:vm'
-import { type Exports as Library, loadScript } from './cached-script.js'
-import { platformProblem } from './platforms.js'
+import { type Exports as Library, loadScript } from './cached-script.ts'
+import { platformProblem } from './platforms.ts'
 
 type Start = (...options: readonly unknown[]) => Promise<unknown>
 

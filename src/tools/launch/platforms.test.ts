@@ -2,7 +2,7 @@ import { readFileSync, readdirSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import t from 'tap'
-import { PLATFORMS, platformProblem } from './platforms.js'
+import { PLATFORMS, platformProblem } from './platforms.ts'
 
 const require = createRequire(import.meta.url)
 const directoryOf = (name: string): string => dirname(require.resolve(`${name}/package.json`))

@@ -1,6 +1,6 @@
 // Parts of the program are native code, from packages that do not have a build for every platform.
 
-import { errorCode } from '../../base/index.js'
+import { errorCode } from '../../base/index.ts'
 
 /** Platforms that all native packages support, as `process.platform-process.arch`; glibc unless it says musl. */
 export const PLATFORMS = [

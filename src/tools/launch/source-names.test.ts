@@ -1,5 +1,5 @@
 import t from 'tap'
-import { PositionTable } from './source-names.js'
+import { PositionTable } from './source-names.ts'
 
 const tableOf = (
   rows: readonly (readonly [line: number, column: number, source: number, at: number])[],

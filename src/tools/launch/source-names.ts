@@ -11,7 +11,7 @@
 import { readFileSync } from 'node:fs'
 import { isAbsolute } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { embeddedFiles } from '../../base/index.js'
+import { embeddedFiles } from '../../base/index.ts'
 
 const COLUMN_BITS = 12
 const COLUMN_MAX = (1 << COLUMN_BITS) - 1

@@ -9,7 +9,7 @@ import { closeSync, constants as fileConstants, fstatSync, openSync, writeSync }
 import { createRequire } from 'node:module'
 import { constants, devNull } from 'node:os'
 import type { Writable } from 'node:stream'
-import { errorCode } from '../../base/index.js'
+import { errorCode } from '../../base/index.ts'
 
 const [STDIN, STDOUT, STDERR] = [0, 1, 2]
 /** Pause before a write is repeated on a descriptor that another program has made non-blocking. */

@@ -3,12 +3,12 @@
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import type { ClusterMember } from '../../support/cluster.js'
-import { Ledger } from '../../support/ledger.js'
-import { type ReferenceVersion, missingReference } from '../../support/reference-etcd.js'
-import { HANG_MS, waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { seededRandom } from '#support/base.ts'
+import type { ClusterMember } from '../../support/cluster.ts'
+import { Ledger } from '../../support/ledger.ts'
+import { type ReferenceVersion, missingReference } from '../../support/reference-etcd.ts'
+import { HANG_MS, waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const KILLS = Number(process.env.KILLS ?? 3)
 

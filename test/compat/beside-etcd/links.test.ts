@@ -2,12 +2,12 @@
 // continue. The quorate leader is killed and restarted; with 3.7 an etcd leader is too. Members of 3.7 use mutual TLS
 // with allowed names.
 import t from 'tap'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import type { Cluster, ClusterMember } from '../../support/cluster.js'
-import { type ReferenceVersion, missingReference } from '../../support/reference-etcd.js'
-import { startSecureCluster } from '../../support/secure-cluster.js'
-import { Workbench } from '../../support/workbench.js'
-import { Traffic } from '../../integration/upgrade/traffic.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.ts'
+import type { Cluster, ClusterMember } from '../../support/cluster.ts'
+import { type ReferenceVersion, missingReference } from '../../support/reference-etcd.ts'
+import { startSecureCluster } from '../../support/secure-cluster.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { Traffic } from '../../integration/upgrade/traffic.ts'
 
 const WRITES_PER_STAGE = 20
 

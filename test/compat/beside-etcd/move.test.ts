@@ -1,23 +1,23 @@
 // A cluster of real etcd with TLS and authentication migrates to quorate and back, member by member and in place, while
 // clients write, watch and hold leases.
 //
-//   VERSIONS=3.5,3.6 node dist-test/test/compat/beside-etcd/move.test.js      other releases of etcd; default 3.7
+//   VERSIONS=3.5,3.6 node test/compat/beside-etcd/move.test.ts      other releases of etcd; default 3.7
 import t, { type Test } from 'tap'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import type { Cluster, ClusterMember } from '../../support/cluster.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.ts'
+import type { Cluster, ClusterMember } from '../../support/cluster.ts'
 import type {
   HashKVResponse,
   LeaseGrantResponse,
   LeaseKeepAliveResponse,
   LeaseTimeToLiveResponse,
   RangeResponse,
-} from '../../support/messages.js'
-import { missingReference, type ReferenceVersion } from '../../support/reference-etcd.js'
-import { startSecureCluster } from '../../support/secure-cluster.js'
-import { type ServerKind, subjectKind } from '../../support/server.js'
-import { delay, waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { Traffic } from '../../integration/upgrade/traffic.js'
+} from '../../support/messages.ts'
+import { missingReference, type ReferenceVersion } from '../../support/reference-etcd.ts'
+import { startSecureCluster } from '../../support/secure-cluster.ts'
+import { type ServerKind, subjectKind } from '../../support/server.ts'
+import { delay, waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { Traffic } from '../../integration/upgrade/traffic.ts'
 
 const VERSIONS = (process.env.VERSIONS ?? '3.7').split(',') as ReferenceVersion[]
 const WRITES_PER_STAGE = 20

@@ -1,15 +1,15 @@
 // The members of a live cluster are replaced by new ones: each joins as a learner with an empty directory, is promoted,
 // and an old one is removed. First quorate replaces etcd, then etcd quorate.
 //
-//   VERSIONS=3.5,3.6 node dist-test/test/compat/beside-etcd/new-members.test.js   other releases of etcd; default 3.7
+//   VERSIONS=3.5,3.6 node test/compat/beside-etcd/new-members.test.ts   other releases of etcd; default 3.7
 import t, { type Test } from 'tap'
-import type { Cluster, ClusterMember } from '../../support/cluster.js'
-import { Ledger } from '../../support/ledger.js'
-import type { MemberListResponse } from '../../support/messages.js'
-import { missingReference, type ReferenceVersion } from '../../support/reference-etcd.js'
-import { type ServerKind, subjectKind } from '../../support/server.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import type { Cluster, ClusterMember } from '../../support/cluster.ts'
+import { Ledger } from '../../support/ledger.ts'
+import type { MemberListResponse } from '../../support/messages.ts'
+import { missingReference, type ReferenceVersion } from '../../support/reference-etcd.ts'
+import { type ServerKind, subjectKind } from '../../support/server.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const VERSIONS = (process.env.VERSIONS ?? '3.7').split(',') as ReferenceVersion[]
 /** Newcomers need a snapshot, since the log no longer begins with its first entry. */

@@ -1,9 +1,9 @@
 // The steps of docs/operating/migration.md, "Member by member".
-import type { Cluster, ClusterMember } from '../../support/cluster.js'
-import type { CommandResult } from '../../support/etcdctl.js'
-import { frequentCommand } from '../../support/quorate-command.js'
-import { HANG_MS, waitFor } from '../../support/wait.js'
-import type { Workbench } from '../../support/workbench.js'
+import type { Cluster, ClusterMember } from '../../support/cluster.ts'
+import type { CommandResult } from '../../support/etcdctl.ts'
+import { frequentCommand } from '../../support/quorate-command.ts'
+import { HANG_MS, waitFor } from '../../support/wait.ts'
+import type { Workbench } from '../../support/workbench.ts'
 
 const LONG = { timeoutMs: HANG_MS, intervalMs: 1000 }
 

@@ -3,12 +3,12 @@
 // would crash it.
 import { connect, createServer } from 'node:net'
 import t from 'tap'
-import type { Cluster, ClusterMember } from '../../support/cluster.js'
-import { type Lead, insist, underOneLeader } from '../../support/elections.js'
-import { freePort } from '../../support/ports.js'
-import { type ReferenceVersion, missingReference } from '../../support/reference-etcd.js'
-import { HANG_MS, waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import type { Cluster, ClusterMember } from '../../support/cluster.ts'
+import { type Lead, insist, underOneLeader } from '../../support/elections.ts'
+import { freePort } from '../../support/ports.ts'
+import { type ReferenceVersion, missingReference } from '../../support/reference-etcd.ts'
+import { HANG_MS, waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const WRITES = 60
 const VERSIONS = (process.env.VERSIONS ?? '3.7,3.6,3.5').split(',') as ReferenceVersion[]

@@ -1,14 +1,14 @@
 // An etcd member whose listed peer URL is unreachable works, because it dials the others. It must keep working while
 // the members are replaced by quorate, in either order, and `quorate status` must show it.
 import t from 'tap'
-import type { ClusterState } from '#src/tools/cli/common/status-text.js'
-import { matches } from '#support/match.js'
-import type { ClusterMember } from '../../support/cluster.js'
-import { freePort } from '../../support/ports.js'
-import { quorateCommand } from '../../support/quorate-command.js'
-import { missingReference } from '../../support/reference-etcd.js'
-import { HANG_MS, waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import type { ClusterState } from '#src/tools/cli/common/status-text.ts'
+import { matches } from '#support/match.ts'
+import type { ClusterMember } from '../../support/cluster.ts'
+import { freePort } from '../../support/ports.ts'
+import { quorateCommand } from '../../support/quorate-command.ts'
+import { missingReference } from '../../support/reference-etcd.ts'
+import { HANG_MS, waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const LONG = { timeoutMs: HANG_MS, intervalMs: 200 }
 

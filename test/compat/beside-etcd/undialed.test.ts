@@ -1,14 +1,14 @@
 // quorate members that can dial nobody serve as long as an etcd member dials them. The check must find that out before
 // the last etcd member is replaced.
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import { type ClusterMember, SLOW_ELECTIONS } from '../../support/cluster.js'
-import { quorateCommand } from '../../support/quorate-command.js'
-import { missingReference } from '../../support/reference-etcd.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { checkFails, checkPasses, replace, writeOnEach } from './replacing.js'
+import { matches } from '#support/match.ts'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.ts'
+import { type ClusterMember, SLOW_ELECTIONS } from '../../support/cluster.ts'
+import { quorateCommand } from '../../support/quorate-command.ts'
+import { missingReference } from '../../support/reference-etcd.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { checkFails, checkPasses, replace, writeOnEach } from './replacing.ts'
 
 const skip = missingReference('3.7') || missingOpenssl
 

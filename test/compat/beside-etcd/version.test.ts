@@ -3,10 +3,10 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import type { Cluster, ClusterMember } from '../../support/cluster.js'
-import { missingReference } from '../../support/reference-etcd.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import type { Cluster, ClusterMember } from '../../support/cluster.ts'
+import { missingReference } from '../../support/reference-etcd.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const remove = async (by: ClusterMember, member: ClusterMember): Promise<void> => {
   const ID = await member.id()

@@ -2,7 +2,7 @@
 
 import { X509Certificate, generateKeyPairSync, sign } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
-import type { CertificateLab } from '#support/net/tls/certificates.js'
+import type { CertificateLab } from '#support/net/tls/certificates.ts'
 
 const KEYS = {
   p256: () => generateKeyPairSync('ec', { namedCurve: 'P-256' }),

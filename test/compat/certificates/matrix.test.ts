@@ -1,12 +1,12 @@
 // The certificate matrix. test/stress/certificates also dials every case.
 //
-// Runs: nightly
+// Runs: release
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { repositoryRoot } from '../../support/repository.js'
-import { ADMITTED_BY_OPENSSL, REFUSED, compareVerdicts } from './matrix.js'
+import { repositoryRoot } from '../../support/repository.ts'
+import { ADMITTED_BY_OPENSSL, REFUSED, compareVerdicts } from './matrix.ts'
 
 compareVerdicts(t, 'main cases')
 

@@ -2,8 +2,8 @@
 // its change, so that the change reaches the rules instead of breaking a signature.
 
 import { type KeyObject, constants, generateKeyPairSync, sign } from 'node:crypto'
-import { seededRandom } from '#support/base.js'
-import { der, integer, oid, sequence } from '#support/net/tls/der-writer.js'
+import { seededRandom } from '#support/base.ts'
+import { der, integer, oid, sequence } from '#support/net/tls/der-writer.ts'
 
 export interface Mutant {
   readonly sent: readonly Buffer[]

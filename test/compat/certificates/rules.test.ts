@@ -4,11 +4,11 @@ import { execFileSync } from 'node:child_process'
 import { X509Certificate } from 'node:crypto'
 import { join } from 'node:path'
 import t from 'tap'
-import { WELL_FORMEDNESS_RULES, PATH_RULES } from '#src/trust/rules.js'
-import { TrustedCas } from '#src/trust/verify.js'
-import { hasFixedSeeds, seedsToRun } from '#support/base.js'
-import { missing, mustFindTool, repositoryRoot } from '../../support/repository.js'
-import { type Mutant, mutantOf } from './mutants.js'
+import { WELL_FORMEDNESS_RULES, PATH_RULES } from '#src/trust/rules.ts'
+import { TrustedCas } from '#src/trust/verify.ts'
+import { hasFixedSeeds, seedsToRun } from '#support/base.ts'
+import { missing, mustFindTool, repositoryRoot } from '../../support/repository.ts'
+import { type Mutant, mutantOf } from './mutants.ts'
 
 /** Rules that refuse some chains that Go admits. Each says so in rules.ts. */
 const STRICTER = ['no policy rules', 'form of times', 'form of URIs', 'form of domain constraints']

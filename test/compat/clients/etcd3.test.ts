@@ -3,8 +3,8 @@ import { once } from 'node:events'
 import { type AddressInfo, type Socket, connect, createServer } from 'node:net'
 import { Etcd3, type IOptions } from 'etcd3'
 import t, { type Test } from 'tap'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const open = async (t: Test, options: Partial<IOptions> = {}) => {
   const workbench = new Workbench(t)

@@ -2,9 +2,9 @@
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import t from 'tap'
-import { missingOpenssl } from '#support/net/tls/certificates.js'
-import { repositoryRoot } from '../../support/repository.js'
-import { Site } from './site.js'
+import { missingOpenssl } from '#support/net/tls/certificates.ts'
+import { repositoryRoot } from '../../support/repository.ts'
+import { Site } from './site.ts'
 
 /** Debian's own interpreter: others do not find its packages. */
 const PYTHON = '/usr/bin/python3'

@@ -1,8 +1,8 @@
 // A typical first session with the etcdctl of a Linux distribution.
 import t from 'tap'
-import { etcdctl, EtcdctlSession, type EtcdctlVersion } from '../../support/etcdctl.js'
-import { missing } from '../../support/repository.js'
-import { Workbench } from '../../support/workbench.js'
+import { etcdctl, EtcdctlSession, type EtcdctlVersion } from '../../support/etcdctl.ts'
+import { missing } from '../../support/repository.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 for (const version of ['3.4', '3.5'] as const satisfies readonly EtcdctlVersion[]) {
   const skip = missing(`etcdctl ${version}`)

@@ -1,8 +1,8 @@
 // Programs that still use npm `etcd3` and those that have moved to our client, side by side (docs/node/from-etcd3.md).
 import { Etcd3 } from 'etcd3'
 import t from 'tap'
-import { startEtcd } from '#src/index.js'
-import { waitFor } from '../../support/wait.js'
+import { startEtcd } from '#src/index.ts'
+import { waitFor } from '../../support/wait.ts'
 
 t.test('candidates of both client libraries take part in one election', async (t) => {
   const etcd = await startEtcd()

@@ -3,12 +3,12 @@
 import { existsSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { containing, matches } from '#support/match.js'
-import { PROGRAM } from '../../integration/backup/archivers.js'
-import { cleanEnvironment } from '../../support/child.js'
-import { HttpProxy } from '../../support/proxy.js'
-import { findTool, missing } from '../../support/repository.js'
-import { Site } from './site.js'
+import { containing, matches } from '#support/match.ts'
+import { PROGRAM } from '../../integration/backup/archivers.ts'
+import { cleanEnvironment } from '../../support/child.ts'
+import { HttpProxy } from '../../support/proxy.ts'
+import { findTool, missing } from '../../support/repository.ts'
+import { Site } from './site.ts'
 
 const etcdctl = findTool('etcdctl', '3.5')
 

@@ -1,17 +1,17 @@
 // With --quorate-redirect-clients, real clients outlast the loss of the quorum, and none of them spins meanwhile.
 //
-// Runs: nightly
+// Runs: release
 import { Etcd3 } from 'etcd3'
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import t from 'tap'
-import { connect } from '#src/index.js'
-import { Caller, PATIENT } from '../../integration/proxy/support.js'
-import { type Child, cleanEnvironment } from '../../support/child.js'
-import { findTool, missing, repositoryRoot } from '../../support/repository.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { connect } from '#src/index.ts'
+import { Caller, PATIENT } from '../../integration/proxy/support.ts'
+import { type Child, cleanEnvironment } from '../../support/child.ts'
+import { findTool, missing, repositoryRoot } from '../../support/repository.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const KEY = 'watched'
 const PYTHON = '/usr/bin/python3'

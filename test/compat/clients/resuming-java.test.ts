@@ -1,11 +1,11 @@
 // jetcd resumes at the header of `created`.
 //
-// Runs: nightly
+// Runs: release
 import { join } from 'node:path'
 import t from 'tap'
-import { cleanEnvironment } from '../../support/child.js'
-import { findTool, missing, repositoryRoot } from '../../support/repository.js'
-import { type OpenWatch, testResuming } from './resuming.js'
+import { cleanEnvironment } from '../../support/child.ts'
+import { findTool, missing, repositoryRoot } from '../../support/repository.ts'
+import { type OpenWatch, testResuming } from './resuming.ts'
 
 const jars = join(repositoryRoot, '.reference/jetcd/*')
 const source = join(repositoryRoot, 'test/compat/clients/Resuming.java')

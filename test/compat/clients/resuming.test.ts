@@ -1,11 +1,11 @@
 // npm's etcd3 resumes after the header of `created`, whereas our client reads the current revision from it.
 import { Etcd3 } from 'etcd3'
 import t from 'tap'
-import { Caller, PATIENT } from '../../integration/proxy/support.js'
-import type { WatchResponse } from '../../support/messages.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { testResuming } from './resuming.js'
+import { Caller, PATIENT } from '../../integration/proxy/support.ts'
+import type { WatchResponse } from '../../support/messages.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { testResuming } from './resuming.ts'
 
 testResuming(t, (workbench, hosts) => {
   const seen: string[] = []

@@ -2,9 +2,9 @@
 import { once } from 'node:events'
 import { type AddressInfo, type Socket, connect, createServer } from 'node:net'
 import type { Test } from 'tap'
-import { Caller, PATIENT, startProxy } from '../../integration/proxy/support.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { Caller, PATIENT, startProxy } from '../../integration/proxy/support.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 /** Watches `job/` from revision 2. The result returns `created` for each such response, and the keys of the events. */
 export type OpenWatch = (workbench: Workbench, endpoint: string) => () => readonly string[]

@@ -1,11 +1,11 @@
 // One server with three kinds of client connections: plain, TLS, and TLS with client certificates.
 import tap, { type Test } from 'tap'
-import { CertificateLab } from '#support/net/tls/certificates.js'
-import { QUICK_START } from '../../support/reference-etcd.js'
-import { mustFindTool } from '../../support/repository.js'
-import { type Server, type ServerKind, subjectKind } from '../../support/server.js'
-import { within } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { CertificateLab } from '#support/net/tls/certificates.ts'
+import { QUICK_START } from '../../support/reference-etcd.ts'
+import { mustFindTool } from '../../support/repository.ts'
+import { type Server, type ServerKind, subjectKind } from '../../support/server.ts'
+import { within } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 export const MODES = ['clear', 'tls', 'mutual'] as const
 export type Mode = (typeof MODES)[number]

@@ -1,9 +1,9 @@
 // Real etcdctl over TLS: successful sessions, and the same failures as with real etcd.
 import t from 'tap'
-import { type CommandResult, EtcdctlSession, type EtcdctlVersion, etcdctl } from '../../support/etcdctl.js'
-import { missing } from '../../support/repository.js'
-import type { ServerKind } from '../../support/server.js'
-import { type Mode, MODES, Site } from './site.js'
+import { type CommandResult, EtcdctlSession, type EtcdctlVersion, etcdctl } from '../../support/etcdctl.ts'
+import { missing } from '../../support/repository.ts'
+import type { ServerKind } from '../../support/server.ts'
+import { type Mode, MODES, Site } from './site.ts'
 
 for (const version of ['3.4', '3.5'] as const satisfies readonly EtcdctlVersion[]) {
   for (const mode of MODES) {

@@ -1,11 +1,11 @@
 // The peer port over TLS, requested by curl like by another member: the same responses and refusals as real etcd with
 // the same flags.
 import t from 'tap'
-import { missing } from '../../support/repository.js'
-import { freePort } from '../../support/ports.js'
-import type { ServerKind } from '../../support/server.js'
-import { waitFor } from '../../support/wait.js'
-import { Site } from './site.js'
+import { missing } from '../../support/repository.ts'
+import { freePort } from '../../support/ports.ts'
+import type { ServerKind } from '../../support/server.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Site } from './site.ts'
 
 const skip = missing('openssl', 'curl', 'etcd')
 

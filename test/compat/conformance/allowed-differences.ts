@@ -1,6 +1,6 @@
 // All cases in which our output may differ from etcd 3.7.5, with the reason. Each entry converts the reference's
 // output to ours; those in use are printed at the end of the run. No other difference is allowed.
-import type { Observation } from './observation.js'
+import type { Observation } from './observation.ts'
 
 export interface AllowedDifference {
   readonly what: string

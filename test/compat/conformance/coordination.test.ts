@@ -4,11 +4,11 @@
 //
 // Needs: etcd 3.7, etcdctl 3.7, etcdutl 3.7
 import t from 'tap'
-import { CallFailure, GrpcClient, type Stream } from '../../support/grpc-client.js'
-import type { Header, LeaseGrantResponse, RangeResponse } from '../../support/messages.js'
-import { QUICK_START } from '../../support/reference-etcd.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { CallFailure, GrpcClient, type Stream } from '../../support/grpc-client.ts'
+import type { Header, LeaseGrantResponse, RangeResponse } from '../../support/messages.ts'
+import { QUICK_START } from '../../support/reference-etcd.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 t.jobs = 3
 

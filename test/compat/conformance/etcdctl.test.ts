@@ -7,15 +7,15 @@
 // Needs: etcd 3.7, etcdctl 3.7, etcdutl 3.7
 import { mkdirSync } from 'node:fs'
 import t, { type Test } from 'tap'
-import { etcdctl, type EtcdctlVersion } from '../../support/etcdctl.js'
-import { QUICK_START } from '../../support/reference-etcd.js'
-import { missing } from '../../support/repository.js'
-import { type Server, subjectKind } from '../../support/server.js'
-import { Workbench } from '../../support/workbench.js'
-import { deliberateDifferences } from './allowed-differences.js'
-import { compareSteps, partyDirectory, Party, storageVersionSet } from './runner.js'
-import type { Topic } from './step.js'
-import { topics } from './topics/index.js'
+import { etcdctl, type EtcdctlVersion } from '../../support/etcdctl.ts'
+import { QUICK_START } from '../../support/reference-etcd.ts'
+import { missing } from '../../support/repository.ts'
+import { type Server, subjectKind } from '../../support/server.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { deliberateDifferences } from './allowed-differences.ts'
+import { compareSteps, partyDirectory, Party, storageVersionSet } from './runner.ts'
+import type { Topic } from './step.ts'
+import { topics } from './topics/index.ts'
 
 const DEFAULT_CLIENTS: readonly EtcdctlVersion[] = ['3.7']
 

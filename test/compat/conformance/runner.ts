@@ -1,12 +1,12 @@
 // Runs the steps of a topic on two servers side by side and returns both results of each step.
 import { join } from 'node:path'
-import { Child } from '../../support/child.js'
-import { etcdctl, EtcdctlSession, type CommandResult, type EtcdctlVersion } from '../../support/etcdctl.js'
-import { mustFindTool } from '../../support/repository.js'
-import { waitFor } from '../../support/wait.js'
-import { deliberateDifferences, translate, type AllowedDifference } from './allowed-differences.js'
-import { inOrder, normalise } from './normalise.js'
-import type { Observation } from './observation.js'
+import { Child } from '../../support/child.ts'
+import { etcdctl, EtcdctlSession, type CommandResult, type EtcdctlVersion } from '../../support/etcdctl.ts'
+import { mustFindTool } from '../../support/repository.ts'
+import { waitFor } from '../../support/wait.ts'
+import { deliberateDifferences, translate, type AllowedDifference } from './allowed-differences.ts'
+import { inOrder, normalise } from './normalise.ts'
+import type { Observation } from './observation.ts'
 import {
   commandOf,
   isRepetition,
@@ -16,7 +16,7 @@ import {
   type Repetition,
   type Session,
   type Step,
-} from './step.js'
+} from './step.ts'
 
 export interface Comparison {
   readonly title: string

@@ -1,5 +1,5 @@
 // Types of the conformance tables: topics with etcdctl steps.
-import type { EtcdctlVersion } from '../../support/etcdctl.js'
+import type { EtcdctlVersion } from '../../support/etcdctl.ts'
 
 /**
  * One etcdctl command: its words as a shell splits them ('..' quotes, \xNN escapes, $NAME saved by an earlier step).

@@ -4,11 +4,11 @@
 // Needs: etcd 3.7, etcdctl 3.7, etcdutl 3.7
 import t from 'tap'
 
-import { GrpcClient } from '../../support/grpc-client.js'
-import { EtcdctlSession, etcdctl } from '../../support/etcdctl.js'
-import type { RangeResponse } from '../../support/messages.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { GrpcClient } from '../../support/grpc-client.ts'
+import { EtcdctlSession, etcdctl } from '../../support/etcdctl.ts'
+import type { RangeResponse } from '../../support/messages.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const ALL = { key: Buffer.from('\0'), range_end: Buffer.from('\0') }
 const pairsOf = async (client: GrpcClient): Promise<string[]> =>

@@ -1,7 +1,7 @@
 // Predicts the audit lines of a history from its requests and responses, with a model of the keys and their leases.
-import type { AuditLine } from '#src/telemetry/audit/index.js'
-import type { Outcome } from '../../support/grpc-client.js'
-import type { Operation } from './operation.js'
+import type { AuditLine } from '#src/telemetry/audit/index.ts'
+import type { Outcome } from '../../support/grpc-client.ts'
+import type { Operation } from './operation.ts'
 
 interface Request {
   readonly key?: Buffer

@@ -5,18 +5,18 @@
 //
 // Needs: etcd 3.7
 import t from 'tap'
-import { runSeed, seededRandom } from '#support/base.js'
-import { AuditFile } from '../../support/audit-log.js'
-import type { CallOptions, GrpcClient, Outcome } from '../../support/grpc-client.js'
-import { CallFailure, GrpcClient as Client } from '../../support/grpc-client.js'
-import { QUICK_START } from '../../support/reference-etcd.js'
-import { subjectKind } from '../../support/server.js'
-import { Workbench } from '../../support/workbench.js'
-import { AuditModel, factsOf } from './audit-model.js'
-import { Generator, newWorld, type World } from './generator.js'
-import { runHistory, type Side } from './history.js'
-import { withoutKeysOnlyLeases } from './known-deltas.js'
-import { showOperation, write, type Operation } from './operation.js'
+import { runSeed, seededRandom } from '#support/base.ts'
+import { AuditFile } from '../../support/audit-log.ts'
+import type { CallOptions, GrpcClient, Outcome } from '../../support/grpc-client.ts'
+import { CallFailure, GrpcClient as Client } from '../../support/grpc-client.ts'
+import { QUICK_START } from '../../support/reference-etcd.ts'
+import { subjectKind } from '../../support/server.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { AuditModel, factsOf } from './audit-model.ts'
+import { Generator, newWorld, type World } from './generator.ts'
+import { runHistory, type Side } from './history.ts'
+import { withoutKeysOnlyLeases } from './known-deltas.ts'
+import { showOperation, write, type Operation } from './operation.ts'
 
 const operationCount = Number(process.env.OPERATIONS ?? 3000)
 const seed = runSeed()

@@ -1,10 +1,10 @@
 // Compares the responses of two servers to the same call.
 import { isDeepStrictEqual } from 'node:util'
-import { CallFailure, type Outcome } from '../../support/grpc-client.js'
-import type { Header, LeaseLeasesResponse, LeaseTimeToLiveResponse } from '../../support/messages.js'
-import { show } from '../../support/show.js'
-import type { Operation } from './operation.js'
-import { orderTies, rangesOf } from './sort-ties.js'
+import { CallFailure, type Outcome } from '../../support/grpc-client.ts'
+import type { Header, LeaseLeasesResponse, LeaseTimeToLiveResponse } from '../../support/messages.ts'
+import { show } from '../../support/show.ts'
+import type { Operation } from './operation.ts'
+import { orderTies, rangesOf } from './sort-ties.ts'
 
 /** Seconds by which two servers may differ about a lease when they are asked at about the same time. */
 const TTL_SLACK_SECONDS = 5

@@ -1,6 +1,6 @@
 // Reads the whole available history of a server with one watch.
-import type { GrpcClient } from '../../support/grpc-client.js'
-import type { Event, WatchResponse } from '../../support/messages.js'
+import type { GrpcClient } from '../../support/grpc-client.ts'
+import type { Event, WatchResponse } from '../../support/messages.ts'
 
 const OPEN_END = Buffer.from([0])
 

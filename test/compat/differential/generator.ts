@@ -1,7 +1,7 @@
 // Random calls on a small store, biased towards conflicts: few keys, few leases, recent revisions.
-import type { SeededRandom } from '#support/base.js'
-import { read, write, type Operation } from './operation.js'
-import { TxnGenerator } from './txn-generator.js'
+import type { SeededRandom } from '#support/base.ts'
+import { read, write, type Operation } from './operation.ts'
+import { TxnGenerator } from './txn-generator.ts'
 
 /** State of the history so far, derived from the reference's responses. */
 export interface World {

@@ -1,11 +1,11 @@
 // Runs one history on two servers, one call at a time (adjacent reads together), up to the first difference.
 import { status } from '@grpc/grpc-js'
-import { CallFailure, type GrpcClient, type Outcome } from '../../support/grpc-client.js'
-import type { HashKVResponse, Header } from '../../support/messages.js'
-import { delay } from '../../support/wait.js'
-import { difference } from './compare.js'
-import { showOperation, type Operation } from './operation.js'
-import type { World } from './generator.js'
+import { CallFailure, type GrpcClient, type Outcome } from '../../support/grpc-client.ts'
+import type { HashKVResponse, Header } from '../../support/messages.ts'
+import { delay } from '../../support/wait.ts'
+import { difference } from './compare.ts'
+import { showOperation, type Operation } from './operation.ts'
+import type { World } from './generator.ts'
 
 /** Executes calls. A test checks the comparison itself with a side that returns wrong responses. */
 export interface Side {

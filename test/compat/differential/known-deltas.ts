@@ -9,9 +9,9 @@
 //   -(2^53 - 1)        generated.
 //   delete, then put   A transaction can delete a key by an open-ended range and put it again. etcd accepts it, and
 //   in one revision    does harm later (src/api/grpc/txn-conflicts.ts); quorate refuses it. Not generated.
-import { subjectKind } from '../../support/server.js'
-import type { Translate } from './history.js'
-import { SORT_BY_VALUE, rangesOf } from './sort-ties.js'
+import { subjectKind } from '../../support/server.ts'
+import type { Translate } from './history.ts'
+import { SORT_BY_VALUE, rangesOf } from './sort-ties.ts'
 
 /** Removes the leases from quorate's keys-only reads, where etcd has none. Changes messages in place. */
 export const withoutKeysOnlyLeases: Translate = (operation, outcome) => {

@@ -1,5 +1,5 @@
 // One call of a history, as plain data: generated from a seed, sent to both servers, printed on a difference.
-import { show } from '../../support/show.js'
+import { show } from '../../support/show.ts'
 
 export interface Operation {
   /** Name as in GrpcClient: `KV/Put`. `Lease/LeaseKeepAlive` is one renewal over a separate stream. */

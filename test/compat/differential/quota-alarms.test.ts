@@ -2,10 +2,10 @@
 //
 // Needs: etcd 3.7
 import t from 'tap'
-import { etcdserverpb } from '#src/proto/index.js'
-import { SLOW_ELECTIONS } from '../../support/cluster.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { etcdserverpb } from '#src/proto/index.ts'
+import { SLOW_ELECTIONS } from '../../support/cluster.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const { NOSPACE } = etcdserverpb.AlarmType
 

@@ -5,9 +5,9 @@
 import { readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { seededRandom, seedsToRun } from '#support/base.js'
-import type { Server } from '../../support/server.js'
-import { Workbench } from '../../support/workbench.js'
+import { seededRandom, seedsToRun } from '#support/base.ts'
+import type { Server } from '../../support/server.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const QUOTA_BYTES = 2 * 1024 * 1024
 const TXN_OPS = 50

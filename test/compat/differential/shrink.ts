@@ -1,6 +1,6 @@
 // Shortens a history with a difference: drops earlier calls while the last one still has different responses.
-import { shrink as shrinkList } from '../../support/shrink.js'
-import type { Operation } from './operation.js'
+import { shrink as shrinkList } from '../../support/shrink.ts'
+import type { Operation } from './operation.ts'
 
 /**
  * `diverges` runs a list on fresh servers and reports whether its last call (and no earlier one) has different

@@ -1,8 +1,8 @@
 // Go's sort keeps equal elements in order only in small lists. So etcd promises no order among pairs with the same sort
 // value and, with a limit, not even which of them are returned. Both responses are put into one order where that can
 // happen.
-import type { KeyValue, RangeResponse, TxnResponse } from '../../support/messages.js'
-import type { Operation } from './operation.js'
+import type { KeyValue, RangeResponse, TxnResponse } from '../../support/messages.ts'
+import type { Operation } from './operation.ts'
 
 interface RangeFields {
   readonly limit?: string

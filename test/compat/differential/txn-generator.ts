@@ -1,6 +1,6 @@
 // Random transactions: every compare target and operator, nested up to three levels, sometimes invalid.
-import type { SeededRandom } from '#support/base.js'
-import type { Generator } from './generator.js'
+import type { SeededRandom } from '#support/base.ts'
+import type { Generator } from './generator.ts'
 
 const DEPTH_MAX = 3
 /** One more operation than the default --max-txn-ops. */

@@ -1,5 +1,5 @@
 // Saves a text again as editors, shells, mail programs and people do.
-import type { SeededRandom } from '#support/base.js'
+import type { SeededRandom } from '#support/base.ts'
 
 export interface Saved {
   /** The choices that were made, for a failure's message. */

@@ -4,9 +4,9 @@
 // Needs: h2spec
 import { spawn } from 'node:child_process'
 import t from 'tap'
-import { mustFindTool } from '../../support/repository.js'
-import { systemClock } from '#src/host/index.js'
-import { serveBare } from '#support/net/http2.js'
+import { mustFindTool } from '../../support/repository.ts'
+import { systemClock } from '#src/host/index.ts'
+import { serveBare } from '#support/net/http2.ts'
 
 const H2SPEC = mustFindTool('h2spec', 'h2spec')
 

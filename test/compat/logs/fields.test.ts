@@ -6,13 +6,13 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { insist } from '../../support/elections.js'
-import { missingReference } from '../../support/reference-etcd.js'
-import { mustFindTool, repositoryRoot } from '../../support/repository.js'
-import type { ServerKind } from '../../support/server.js'
-import { waitFor, waitForLog } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { type LogCalls, etcdCalls, ownCalls } from './sources.js'
+import { insist } from '../../support/elections.ts'
+import { missingReference } from '../../support/reference-etcd.ts'
+import { mustFindTool, repositoryRoot } from '../../support/repository.ts'
+import type { ServerKind } from '../../support/server.ts'
+import { waitFor, waitForLog } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { type LogCalls, etcdCalls, ownCalls } from './sources.ts'
 
 const TABLE = join(repositoryRoot, 'test/compat/logs/testdata/etcd-3.7.json')
 /** Fields of etcd that quorate leaves out, by message. The manual refers to this list. */

@@ -3,12 +3,12 @@
 import { readFileSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { openLogger } from '#src/host/index.js'
-import { errorOf, mustRun } from '#support/server/config.js'
-import { freePort } from '../../support/ports.js'
-import { missingReference } from '../../support/reference-etcd.js'
-import { mustFindTool } from '../../support/repository.js'
-import { Workbench } from '../../support/workbench.js'
+import { openLogger } from '#src/host/index.ts'
+import { errorOf, mustRun } from '#support/server/config.ts'
+import { freePort } from '../../support/ports.ts'
+import { missingReference } from '../../support/reference-etcd.ts'
+import { mustFindTool } from '../../support/repository.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const skip = missingReference('3.7')
 const ROTATED = '--enable-log-rotation'

@@ -1,10 +1,10 @@
 // Random changes of users, roles and permissions, and the users in whose name requests are in the log.
-import { account } from '#support/core/apply.js'
-import { ROOT } from '#src/core/auth/index.js'
-import type { SeededRandom } from '#support/base.js'
-import type { LoadedState } from '#src/member/index.js'
-import { etcdserverpb } from '#src/proto/index.js'
-import type { KeyspaceRequests } from './keyspace.js'
+import { account } from '#support/core/apply.ts'
+import { ROOT } from '#src/core/auth/index.ts'
+import type { SeededRandom } from '#support/base.ts'
+import type { LoadedState } from '#src/member/index.ts'
+import { etcdserverpb } from '#src/proto/index.ts'
+import type { KeyspaceRequests } from './keyspace.ts'
 
 type Request = etcdserverpb.InternalRaftRequest
 

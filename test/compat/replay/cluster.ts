@@ -1,10 +1,10 @@
 // Random changes of the membership and the cluster version, and alarms.
-import { request } from '#support/core/apply.js'
-import { type MemberId, hexId, memberId } from '#src/base/index.js'
-import type { SeededRandom } from '#support/base.js'
-import type { LoadedState } from '#src/member/index.js'
-import { encodeMemberJson, etcdserverpb, membershippb, raftpb } from '#src/proto/index.js'
-import { SELF, type Entry } from './log.js'
+import { request } from '#support/core/apply.ts'
+import { type MemberId, hexId, memberId } from '#src/base/index.ts'
+import type { SeededRandom } from '#support/base.ts'
+import type { LoadedState } from '#src/member/index.ts'
+import { encodeMemberJson, etcdserverpb, membershippb, raftpb } from '#src/proto/index.ts'
+import { SELF, type Entry } from './log.ts'
 
 const { InternalRaftRequest, AlarmAction, AlarmType } = etcdserverpb
 const { ConfChange, ConfChangeType } = raftpb

@@ -1,14 +1,14 @@
 // Random logs. What comes next depends on the state so far, so that most requests have an effect.
-import { account } from '#support/core/apply.js'
-import type { SeededRandom } from '#support/base.js'
-import { etcdserverpb } from '#src/proto/index.js'
-import type { ReferenceVersion } from '../../support/reference-etcd.js'
-import { AuthRequests } from './auth.js'
-import { ClusterRequests } from './cluster.js'
-import { KeyspaceRequests } from './keyspace.js'
-import { isLeftOut } from './left-out.js'
-import { NEW_TERM, type Entry } from './log.js'
-import type { Subject } from './subject.js'
+import { account } from '#support/core/apply.ts'
+import type { SeededRandom } from '#support/base.ts'
+import { etcdserverpb } from '#src/proto/index.ts'
+import type { ReferenceVersion } from '../../support/reference-etcd.ts'
+import { AuthRequests } from './auth.ts'
+import { ClusterRequests } from './cluster.ts'
+import { KeyspaceRequests } from './keyspace.ts'
+import { isLeftOut } from './left-out.ts'
+import { NEW_TERM, type Entry } from './log.ts'
+import type { Subject } from './subject.ts'
 
 /** Cluster versions that each release can follow. */
 const CLUSTER_VERSIONS = ['3.4.0', '3.5.0', '3.6.0', '3.7.0']

@@ -1,11 +1,11 @@
 // Random requests about keys and leases. Few of everything, so that requests meet: the same keys in many leases, ranges
 // that are empty, open or turned around, revisions beside the compacted and the newest one.
-import { op, request } from '#support/core/apply.js'
-import { type LeaseId, NO_LEASE } from '#src/base/index.js'
-import type { SeededRandom } from '#support/base.js'
-import type { LoadedState } from '#src/member/index.js'
-import type { etcdserverpb } from '#src/proto/index.js'
-import { opsConflict } from '#src/api/grpc/txn-conflicts.js'
+import { op, request } from '#support/core/apply.ts'
+import { type LeaseId, NO_LEASE } from '#src/base/index.ts'
+import type { SeededRandom } from '#support/base.ts'
+import type { LoadedState } from '#src/member/index.ts'
+import type { etcdserverpb } from '#src/proto/index.ts'
+import { opsConflict } from '#src/api/grpc/txn-conflicts.ts'
 
 type Request = etcdserverpb.InternalRaftRequest
 

@@ -1,11 +1,11 @@
 // Requests that are kept out of the logs, each with its reason: real etcd does not agree with itself about them, or
 // they end it.
-import { ROOT } from '#src/core/auth/index.js'
-import { keyOf } from '#src/base/index.js'
-import { decodeMemberJson, etcdserverpb, raftpb } from '#src/proto/index.js'
-import type { ReferenceVersion } from '../../support/reference-etcd.js'
-import type { Entry } from './log.js'
-import type { Subject } from './subject.js'
+import { ROOT } from '#src/core/auth/index.ts'
+import { keyOf } from '#src/base/index.ts'
+import { decodeMemberJson, etcdserverpb, raftpb } from '#src/proto/index.ts'
+import type { ReferenceVersion } from '../../support/reference-etcd.ts'
+import type { Entry } from './log.ts'
+import type { Subject } from './subject.ts'
 
 type Op = etcdserverpb.RequestOp
 

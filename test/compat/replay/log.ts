@@ -1,11 +1,11 @@
 // Entries of a log as messages, and the data directory that holds them: every server replays it when it starts.
 import { rmSync } from 'node:fs'
-import { clusterId, index, memberId, term } from '#src/base/index.js'
-import { silentLogger } from '#src/env/index.js'
-import { nodeFileSystem } from '#src/host/index.js'
-import { encodeMemberJson, etcdserverpb, membershippb, raftpb } from '#src/proto/index.js'
-import { createWal } from '#src/storage/index.js'
-import { show } from '../../support/show.js'
+import { clusterId, index, memberId, term } from '#src/base/index.ts'
+import { silentLogger } from '#src/env/index.ts'
+import { nodeFileSystem } from '#src/host/index.ts'
+import { encodeMemberJson, etcdserverpb, membershippb, raftpb } from '#src/proto/index.ts'
+import { createWal } from '#src/storage/index.ts'
+import { show } from '../../support/show.ts'
 
 const { ConfChange, ConfChangeCodec, EntryType, ConfChangeType } = raftpb
 const { InternalRaftRequest, InternalRaftRequestCodec, RequestCodec } = etcdserverpb

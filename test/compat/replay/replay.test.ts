@@ -5,16 +5,16 @@
 //   VERSIONS=3.5,3.6,3.7            releases of etcd
 //   SHRINK_SECONDS=60               time limit for shrinking a log with a difference
 import t from 'tap'
-import { runSeed, seededRandom } from '#support/base.js'
-import { freePort } from '../../support/ports.js'
-import { missingReference, type ReferenceVersion } from '../../support/reference-etcd.js'
-import { firstFailing, shrink } from '../../support/shrink.js'
-import { replayOnEtcd, urlOf } from './etcd.js'
-import { generate } from './generator.js'
-import { isLeftOut } from './left-out.js'
-import { publication, showEntry, type Entry } from './log.js'
-import { differenceOf, ENDED, type State } from './state.js'
-import { Subject } from './subject.js'
+import { runSeed, seededRandom } from '#support/base.ts'
+import { freePort } from '../../support/ports.ts'
+import { missingReference, type ReferenceVersion } from '../../support/reference-etcd.ts'
+import { firstFailing, shrink } from '../../support/shrink.ts'
+import { replayOnEtcd, urlOf } from './etcd.ts'
+import { generate } from './generator.ts'
+import { isLeftOut } from './left-out.ts'
+import { publication, showEntry, type Entry } from './log.ts'
+import { differenceOf, ENDED, type State } from './state.ts'
+import { Subject } from './subject.ts'
 
 const requests = Number(process.env.REQUESTS ?? 20_000)
 const firstSeed = runSeed()

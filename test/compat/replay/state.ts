@@ -1,8 +1,8 @@
 // The state that a log leads to, as lines of text: every row of the database by bucket and key, and the hashes that
 // clients ask for.
-import type { BackendSlice, Bucket } from '#src/env/index.js'
-import { authpb, etcdserverpb, leasepb, mvccpb } from '#src/proto/index.js'
-import { show } from '../../support/show.js'
+import type { BackendSlice, Bucket } from '#src/env/index.ts'
+import { authpb, etcdserverpb, leasepb, mvccpb } from '#src/proto/index.ts'
+import { show } from '../../support/show.ts'
 
 /** Lines by name; the names are the same on all servers. `ended` alone when the server did not survive the log. */
 export type State = ReadonlyMap<string, string>

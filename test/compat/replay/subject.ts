@@ -1,17 +1,17 @@
 // Our side of the comparison: the state of a member, loaded and applied as a member does it, without consensus and
 // disk.
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { NO_TOKENS, StateMachine, collectBatch, confStateJson, confStateOf } from '#src/core/apply/index.js'
-import { EMPTY_BYTES } from '#src/base/index.js'
-import { noMetrics, silentLogger } from '#src/env/index.js'
-import { quickClock } from '#support/env.js'
-import { loadState, type LoadedState } from '#src/member/index.js'
-import { scanRevisions } from '#src/core/mvcc/index.js'
-import { MemoryBackend } from '#support/core/mvcc.js'
-import { etcdserverpb, raftpb } from '#src/proto/index.js'
-import { rewrites } from './left-out.js'
-import { Log, NEW_TERM, publication, type Entry } from './log.js'
-import { ENDED, readState, type State } from './state.js'
+import { NO_TOKENS, StateMachine, collectBatch, confStateJson, confStateOf } from '#src/core/apply/index.ts'
+import { EMPTY_BYTES } from '#src/base/index.ts'
+import { noMetrics, silentLogger } from '#src/env/index.ts'
+import { quickClock } from '#support/env.ts'
+import { loadState, type LoadedState } from '#src/member/index.ts'
+import { scanRevisions } from '#src/core/mvcc/index.ts'
+import { MemoryBackend } from '#support/core/mvcc.ts'
+import { etcdserverpb, raftpb } from '#src/proto/index.ts'
+import { rewrites } from './left-out.ts'
+import { Log, NEW_TERM, publication, type Entry } from './log.ts'
+import { ENDED, readState, type State } from './state.ts'
 
 /** The minimum TTL that etcd computes from the election timeout of its replay. */
 const LEASE_MIN_TTL_SECONDS = 70

@@ -4,10 +4,10 @@
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { Child, cleanEnvironment, type Exit } from '../../support/child.js'
-import { findCompose, repositoryRoot } from '../../support/repository.js'
-import { waitFor } from '../../support/wait.js'
-import type { Workbench } from '../../support/workbench.js'
+import { Child, cleanEnvironment, type Exit } from '../../support/child.ts'
+import { findCompose, repositoryRoot } from '../../support/repository.ts'
+import { waitFor } from '../../support/wait.ts'
+import type { Workbench } from '../../support/workbench.ts'
 
 const START_TIMEOUT_MS = 30_000
 /** Building the image takes the longest, minutes on a busy machine. */

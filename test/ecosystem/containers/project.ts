@@ -1,12 +1,12 @@
 // Runs docker-compose.yml as a separate project: other ports, faster health checks, complete removal at the end.
 import { readFileSync, writeFileSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
-import { Child } from '../../support/child.js'
-import { freePort } from '../../support/ports.js'
-import { mustFindTool, repositoryRoot } from '../../support/repository.js'
-import { waitFor } from '../../support/wait.js'
-import type { Workbench } from '../../support/workbench.js'
-import type { Engine } from './engine.js'
+import { Child } from '../../support/child.ts'
+import { freePort } from '../../support/ports.ts'
+import { mustFindTool, repositoryRoot } from '../../support/repository.ts'
+import { waitFor } from '../../support/wait.ts'
+import type { Workbench } from '../../support/workbench.ts'
+import type { Engine } from './engine.ts'
 
 const HEALTH_TIMEOUT_MS = 90_000
 const FAST_CHECKS = { interval: '1s', timeout: '3s', retries: 2, start_period: '30s' }

@@ -1,21 +1,21 @@
 // The image and docker-compose.yml with a real engine, as one story: each step continues from the one before.
 //
-// Runs: nightly, long
+// Runs: release, long
 // Needs: container engine, compose, etcdctl
 import { chownSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { containing, matches } from '#support/match.js'
-import { example, examplesOf } from '../../docs/examples.js'
-import { HEALTHY } from '../../docs/machine.js'
-import { type Site, drill } from '../../docs/recovery-drill.js'
-import { type CommandResult, etcdctl } from '../../support/etcdctl.js'
-import { delay, waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { Engine } from './engine.js'
-import { PLAIN, Project, type Service, TLS, forTls } from './project.js'
-import { trySetUps } from './set-ups.js'
-import { underWrites } from './writes.js'
+import { containing, matches } from '#support/match.ts'
+import { example, examplesOf } from '../../docs/examples.ts'
+import { HEALTHY } from '../../docs/machine.ts'
+import { type Site, drill } from '../../docs/recovery-drill.ts'
+import { type CommandResult, etcdctl } from '../../support/etcdctl.ts'
+import { delay, waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { Engine } from './engine.ts'
+import { PLAIN, Project, type Service, TLS, forTls } from './project.ts'
+import { trySetUps } from './set-ups.ts'
+import { underWrites } from './writes.ts'
 
 const one = example('docs/operating/containers.md', 'docker build')
 const three = example('docs/operating/containers.md', 'docker compose up')

@@ -1,23 +1,23 @@
 // Both clusters of the last release's docker-compose.yml, with that release's image, are upgraded by the manual.
 //
-// Runs: nightly, long
+// Runs: release, long
 // Needs: container engine, compose, etcdctl
 import { execFileSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import type { ConnectOptions } from '#src/connect.js'
-import { example } from '../../docs/examples.js'
-import { cannotBuild } from '../../integration/upgrade/build-release.js'
-import { LAST_RELEASE } from '../../integration/upgrade/releases.js'
-import { Child } from '../../support/child.js'
-import { repositoryRoot } from '../../support/repository.js'
-import { Workbench } from '../../support/workbench.js'
-import { failsNoWrite } from '../kubernetes-node/release.js'
-import { Engine } from './engine.js'
-import { PLAIN, Project, type Service, TLS, forTls } from './project.js'
-import { versionAt, versionsIn } from './versions.js'
-import { underWrites } from './writes.js'
+import type { ConnectOptions } from '#src/connect.ts'
+import { example } from '../../docs/examples.ts'
+import { cannotBuild } from '../../integration/upgrade/build-release.ts'
+import { LAST_RELEASE } from '../../integration/upgrade/releases.ts'
+import { Child } from '../../support/child.ts'
+import { repositoryRoot } from '../../support/repository.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { failsNoWrite } from '../kubernetes-node/release.ts'
+import { Engine } from './engine.ts'
+import { PLAIN, Project, type Service, TLS, forTls } from './project.ts'
+import { versionAt, versionsIn } from './versions.ts'
+import { underWrites } from './writes.ts'
 
 const three = example('docs/operating/containers.md', 'docker compose up')
 const tls = example('docs/operating/containers.md', 'docker compose run')

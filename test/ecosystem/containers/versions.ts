@@ -1,6 +1,6 @@
 // Tells which release the members run, before and after an upgrade.
 import { execFileSync } from 'node:child_process'
-import { repositoryRoot } from '../../support/repository.js'
+import { repositoryRoot } from '../../support/repository.ts'
 
 export const versionAt = (commit: string): string => {
   const text = execFileSync('git', ['show', `${commit}:package.json`], { cwd: repositoryRoot, encoding: 'utf8' })

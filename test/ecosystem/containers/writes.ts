@@ -1,7 +1,7 @@
 // Writes with etcd's own etcdctl while an operator works on the cluster.
 import type { Test } from 'tap'
-import { etcdctl } from '../../support/etcdctl.js'
-import { delay } from '../../support/wait.js'
+import { etcdctl } from '../../support/etcdctl.ts'
+import { delay } from '../../support/wait.ts'
 
 /** etcdctl's defaults, within which each write must succeed. */
 const TIMEOUTS = ['--dial-timeout=2s', '--command-timeout=5s']

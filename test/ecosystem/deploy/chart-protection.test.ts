@@ -3,10 +3,10 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { containing, matches } from '#support/match.js'
-import { missing } from '../../support/repository.js'
-import { CHART, type HelmResult, helm } from './helm.js'
-import { checkMembers, parseManifests } from './manifests.js'
+import { containing, matches } from '#support/match.ts'
+import { missing } from '../../support/repository.ts'
+import { CHART, type HelmResult, helm } from './helm.ts'
+import { checkMembers, parseManifests } from './manifests.ts'
 
 const skip = missing('helm')
 

@@ -1,5 +1,5 @@
 import { parse } from 'yaml'
-import { example } from '../../docs/examples.js'
+import { example } from '../../docs/examples.ts'
 
 /** Sets of values for the chart, by the name of what they ask for. */
 export const VALUES: Readonly<Record<string, object>> = {

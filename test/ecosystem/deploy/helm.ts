@@ -2,7 +2,7 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { mustFindTool, repositoryRoot } from '../../support/repository.js'
+import { mustFindTool, repositoryRoot } from '../../support/repository.ts'
 
 export const CHART = join(repositoryRoot, 'deploy/helm/quorate')
 

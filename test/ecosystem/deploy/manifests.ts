@@ -1,7 +1,7 @@
 // Objects for Kubernetes, and checks that the members in them have settings that the server accepts.
 import type { Test } from 'tap'
 import { parseAllDocuments } from 'yaml'
-import { type ServerConfig, UNKNOWN_PLATFORM, loadConfig, urlTexts } from '#src/server/config/index.js'
+import { type ServerConfig, UNKNOWN_PLATFORM, loadConfig, urlTexts } from '#src/server/config/index.ts'
 
 export type Environment = Readonly<Record<string, string>>
 

@@ -5,12 +5,12 @@ import { join } from 'node:path'
 import { parseEnv } from 'node:util'
 import t from 'tap'
 import { parse } from 'yaml'
-import { settingsText } from '#src/tools/cli/cert/member-env-file.js'
-import { type Given, errorOf, mustRun } from '#support/server/config.js'
-import { example } from '../../docs/examples.js'
-import { manifestOf } from '../../docs/kubeadm.js'
-import { repositoryRoot } from '../../support/repository.js'
-import type { Manifest } from './manifests.js'
+import { settingsText } from '#src/tools/cli/cert/member-env-file.ts'
+import { type Given, errorOf, mustRun } from '#support/server/config.ts'
+import { example } from '../../docs/examples.ts'
+import { manifestOf } from '../../docs/kubeadm.ts'
+import { repositoryRoot } from '../../support/repository.ts'
+import type { Manifest } from './manifests.ts'
 
 const node = { name: 'm1', address: '10.0.0.1' }
 const [CLIENT, PEER] = ['https://10.0.0.1:2379', 'https://10.0.0.1:2380']

@@ -1,19 +1,19 @@
 // Data written on one architecture opens on the other. The one that is not this machine's runs under qemu.
 //
-// Runs: nightly, long
+// Runs: release, long
 // Needs: bare system, qemu, readelf, etcd 3.7, etcdctl 3.7, etcdutl 3.7, openssl
 import { execFileSync } from 'node:child_process'
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { brotliDecompressSync } from 'node:zlib'
 import t from 'tap'
-import { containing, matches } from '#support/match.js'
-import { RELEASES } from '../../integration/upgrade/releases.js'
-import { repositoryRoot } from '../../support/repository.js'
-import { Workbench } from '../../support/workbench.js'
-import { ARCHITECTURES, archivesUnderTest } from './archives.js'
-import { BareSystem } from './bare-system.js'
-import { BareMember } from './member.js'
+import { containing, matches } from '#support/match.ts'
+import { RELEASES } from '../../integration/upgrade/releases.ts'
+import { repositoryRoot } from '../../support/repository.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { ARCHITECTURES, archivesUnderTest } from './archives.ts'
+import { BareSystem } from './bare-system.ts'
+import { BareMember } from './member.ts'
 
 const ROOT = '--user=root:secret'
 

@@ -1,17 +1,17 @@
 // The archives as users download them: their files, the checksums, the SBOM, the manual, and its installation.
 //
-// Runs: nightly, long
+// Runs: release, long
 // Needs: bare system, qemu, readelf, etcd 3.7, etcdctl 3.7, etcdutl 3.7, openssl
 import { execFileSync, spawnSync } from 'node:child_process'
 import { copyFileSync, mkdirSync, readFileSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t from 'tap'
-import { containing, matches } from '#support/match.js'
-import { example, pages } from '../../docs/examples.js'
-import { type Page, parsePage } from '../../docs/markdown.js'
-import { cycloneDxErrors } from '../../support/cyclonedx.js'
-import { mustFindTool, repositoryRoot } from '../../support/repository.js'
-import { Workbench } from '../../support/workbench.js'
+import { containing, matches } from '#support/match.ts'
+import { example, pages } from '../../docs/examples.ts'
+import { type Page, parsePage } from '../../docs/markdown.ts'
+import { cycloneDxErrors } from '../../support/cyclonedx.ts'
+import { mustFindTool, repositoryRoot } from '../../support/repository.ts'
+import { Workbench } from '../../support/workbench.ts'
 import {
   ARCHITECTURES,
   archiveName,
@@ -20,8 +20,8 @@ import {
   ownArchitecture,
   unpack,
   version,
-} from './archives.js'
-import { LIBRARIES } from './bare-system.js'
+} from './archives.ts'
+import { LIBRARIES } from './bare-system.ts'
 
 /** The manual states it. */
 const GLIBC_MINOR_MAX = 28

@@ -2,8 +2,8 @@
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { repositoryRoot } from '../../support/repository.js'
-import type { Workbench } from '../../support/workbench.js'
+import { repositoryRoot } from '../../support/repository.ts'
+import type { Workbench } from '../../support/workbench.ts'
 
 export const ARCHITECTURES = ['x64', 'arm64'] as const
 export type Architecture = (typeof ARCHITECTURES)[number]

@@ -1,19 +1,19 @@
 // Each executable in a bare system. The parts of the bundle that load on demand must all come from inside it.
 //
-// Runs: nightly, long
+// Runs: release, long
 // Needs: bare system, qemu, readelf, etcd 3.7, etcdctl 3.7, etcdutl 3.7, openssl
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { containing, matches, throws } from '#support/match.js'
-import { freeAddress } from '../../support/cluster.js'
-import { etcdctl } from '../../support/etcdctl.js'
-import { READY_LINE } from '../../support/server.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { ARCHITECTURES, archivesUnderTest, ownArchitecture, version } from './archives.js'
-import { BareSystem } from './bare-system.js'
-import { BareMember, PATIENT, START_TIMEOUT_MS } from './member.js'
+import { containing, matches, throws } from '#support/match.ts'
+import { freeAddress } from '../../support/cluster.ts'
+import { etcdctl } from '../../support/etcdctl.ts'
+import { READY_LINE } from '../../support/server.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { ARCHITECTURES, archivesUnderTest, ownArchitecture, version } from './archives.ts'
+import { BareSystem } from './bare-system.ts'
+import { BareMember, PATIENT, START_TIMEOUT_MS } from './member.ts'
 
 const shared = new Workbench(t)
 const archives = archivesUnderTest(shared)

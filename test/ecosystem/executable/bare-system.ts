@@ -2,10 +2,10 @@
 // Node.js, shell, /tmp, /dev or /etc. Programs run there without variables, as a user without a name or a home.
 import { copyFileSync, mkdirSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
-import type { CommandResult } from '../../support/etcdctl.js'
-import { mustFindTool } from '../../support/repository.js'
-import type { Workbench } from '../../support/workbench.js'
-import { type Architecture, ownArchitecture, unpack } from './archives.js'
+import type { CommandResult } from '../../support/etcdctl.ts'
+import { mustFindTool } from '../../support/repository.ts'
+import type { Workbench } from '../../support/workbench.ts'
+import { type Architecture, ownArchitecture, unpack } from './archives.ts'
 
 const MACHINES = {
   x64: { name: 'x86_64', linker: '/lib64/ld-linux-x86-64.so.2' },

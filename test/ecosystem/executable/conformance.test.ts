@@ -2,21 +2,21 @@
 //
 //   TOPIC=watch     only topics whose name contains the word
 //
-// Runs: nightly, long
+// Runs: release, long
 // Needs: bare system, qemu, readelf, etcd 3.7, etcdctl 3.7, etcdutl 3.7, openssl
 import { mkdirSync } from 'node:fs'
 import t from 'tap'
-import { computeClusterId, computeMemberId } from '#src/proto/index.js'
-import { CertificateLab } from '#support/net/tls/certificates.js'
-import { Party, compareSteps, partyDirectory, storageVersionSet } from '../../compat/conformance/runner.js'
-import { topics } from '../../compat/conformance/topics/index.js'
-import { type Cluster, type ClusterMember, SLOW_ELECTIONS } from '../../support/cluster.js'
-import type { StatusResponse } from '../../support/messages.js'
-import { secured } from '../../support/secure-cluster.js'
-import { waitFor } from '../../support/wait.js'
-import { type ClusterStartOptions, Workbench } from '../../support/workbench.js'
-import { archivesUnderTest, ownArchitecture } from './archives.js'
-import { BareSystem } from './bare-system.js'
+import { computeClusterId, computeMemberId } from '#src/proto/index.ts'
+import { CertificateLab } from '#support/net/tls/certificates.ts'
+import { Party, compareSteps, partyDirectory, storageVersionSet } from '../../compat/conformance/runner.ts'
+import { topics } from '../../compat/conformance/topics/index.ts'
+import { type Cluster, type ClusterMember, SLOW_ELECTIONS } from '../../support/cluster.ts'
+import type { StatusResponse } from '../../support/messages.ts'
+import { secured } from '../../support/secure-cluster.ts'
+import { waitFor } from '../../support/wait.ts'
+import { type ClusterStartOptions, Workbench } from '../../support/workbench.ts'
+import { archivesUnderTest, ownArchitecture } from './archives.ts'
+import { BareSystem } from './bare-system.ts'
 
 /** The topics name the member of a `Server` by these. */
 const NAMED_MEMBER = { peerUrl: 'http://127.0.0.1:2380', id: 'b71f75320dc06a6c' }

@@ -1,8 +1,8 @@
 // One member that runs in a bare system, where only its own directory is writable.
-import type { ClusterMember, StartFlags } from '../../support/cluster.js'
-import { etcdctl } from '../../support/etcdctl.js'
-import type { Workbench } from '../../support/workbench.js'
-import type { BareSystem } from './bare-system.js'
+import type { ClusterMember, StartFlags } from '../../support/cluster.ts'
+import { etcdctl } from '../../support/etcdctl.ts'
+import type { Workbench } from '../../support/workbench.ts'
+import type { BareSystem } from './bare-system.ts'
 
 /** qemu on a busy machine is slow. */
 export const PATIENT = ['--dial-timeout=100s', '--command-timeout=100s']

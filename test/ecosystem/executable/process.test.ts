@@ -1,19 +1,19 @@
 // The executable as a process on a host, and the code that runs before its Node.js, on both architectures.
 //
-// Runs: nightly, long
+// Runs: release, long
 // Needs: bare system, qemu, readelf, etcd 3.7, etcdctl 3.7, etcdutl 3.7, openssl
 import { spawnSync } from 'node:child_process'
 import { copyFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { containing, matches } from '#support/match.js'
-import { put, start, testOnAHost } from '../../integration/server/on-a-host.js'
-import { missing, mustFindTool } from '../../support/repository.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { ARCHITECTURES, archivesUnderTest, ownArchitecture, unpack } from './archives.js'
-import { expectOutput } from '../../support/log-check.js'
-import { type Command } from '../../support/program.js'
+import { containing, matches } from '#support/match.ts'
+import { put, start, testOnAHost } from '../../integration/server/on-a-host.ts'
+import { missing, mustFindTool } from '../../support/repository.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { ARCHITECTURES, archivesUnderTest, ownArchitecture, unpack } from './archives.ts'
+import { expectOutput } from '../../support/log-check.ts'
+import { type Command } from '../../support/program.ts'
 
 const shared = new Workbench(t)
 const archives = archivesUnderTest(shared)

@@ -3,11 +3,11 @@
 // scripts/install/debian-machine.sh: it survives a reboot, and that file system never changes.
 import { existsSync, mkdtempSync, readFileSync, readdirSync, rmdirSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Child } from '../../support/child.js'
-import type { CommandResult } from '../../support/etcdctl.js'
-import { repositoryRoot } from '../../support/repository.js'
-import { HANG_MS, waitFor, within } from '../../support/wait.js'
-import type { Workbench } from '../../support/workbench.js'
+import type { Child } from '../../support/child.ts'
+import type { CommandResult } from '../../support/etcdctl.ts'
+import { repositoryRoot } from '../../support/repository.ts'
+import { HANG_MS, waitFor, within } from '../../support/wait.ts'
+import type { Workbench } from '../../support/workbench.ts'
 
 const ROOT_FILES = join(repositoryRoot, '.reference', 'debian-machine')
 const ENVIRONMENT = { PATH: '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin', HOME: '/root' }

@@ -1,20 +1,20 @@
 // Three machines run etcd with TLS under the unit of Debian's etcd-server. They move to the executable under load, as
 // docs/operating/migration.md says, by a new /usr/bin/etcd and `systemctl restart`. Then they all reboot.
 //
-// Runs: nightly, long
+// Runs: release, long
 // Needs: debian machine, etcd 3.7, etcdctl 3.7
 import { execFileSync } from 'node:child_process'
 import { readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { GrpcClient } from '../../support/grpc-client.js'
-import { Ledger } from '../../support/ledger.js'
-import { mustFindTool } from '../../support/repository.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { Machine } from './machine.js'
-import { Network } from './network.js'
-import { ETCD_VERSION, executableUnderTest, installDebianEtcd, unitState } from './software.js'
+import { GrpcClient } from '../../support/grpc-client.ts'
+import { Ledger } from '../../support/ledger.ts'
+import { mustFindTool } from '../../support/repository.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { Machine } from './machine.ts'
+import { Network } from './network.ts'
+import { ETCD_VERSION, executableUnderTest, installDebianEtcd, unitState } from './software.ts'
 
 const NAMES = ['m1', 'm2', 'm3']
 /** This member writes to the journal's socket; the others to standard error, which is the default. */

@@ -3,10 +3,10 @@
 import { execFileSync } from 'node:child_process'
 import type { ListenOptions } from 'node:net'
 import { join } from 'node:path'
-import type { Child } from '../../support/child.js'
-import { waitFor } from '../../support/wait.js'
-import type { Workbench } from '../../support/workbench.js'
-import type { Machine } from './machine.js'
+import type { Child } from '../../support/child.ts'
+import { waitFor } from '../../support/wait.ts'
+import type { Workbench } from '../../support/workbench.ts'
+import type { Machine } from './machine.ts'
 
 /** Reserved for documentation by RFC 5737. */
 const SUBNET = '192.0.2'

@@ -1,17 +1,17 @@
 // The procedures of docs/operating/lost-majority.md under the real systemd, with variables and with a configuration file.
 //
-// Runs: nightly, long
+// Runs: release, long
 // Needs: debian machine
 import { join } from 'node:path'
 import t from 'tap'
-import { examplesOf } from '../../docs/examples.js'
-import { type Site, drill } from '../../docs/recovery-drill.js'
-import { isFor } from '../../docs/recovery-page.js'
-import { repositoryRoot } from '../../support/repository.js'
-import { Workbench } from '../../support/workbench.js'
-import { Machine } from './machine.js'
-import { Network } from './network.js'
-import { executableUnderTest } from './software.js'
+import { examplesOf } from '../../docs/examples.ts'
+import { type Site, drill } from '../../docs/recovery-drill.ts'
+import { isFor } from '../../docs/recovery-page.ts'
+import { repositoryRoot } from '../../support/repository.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { Machine } from './machine.ts'
+import { Network } from './network.ts'
+import { executableUnderTest } from './software.ts'
 
 const DATA = '/var/lib/etcd/default'
 const SET_UPS = ['systemd', 'configuration file'] as const

@@ -1,21 +1,21 @@
 // The life of a cluster under the real systemd, with nothing but the archive and the lines of the manual: certificates,
 // three members, users, a backup, a replaced machine, NOSPACE and back, renewed certificates, a restore.
 //
-// Runs: nightly, long
+// Runs: release, long
 // Needs: debian machine, etcd 3.7, etcdctl 3.7
 import { X509Certificate } from 'node:crypto'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { type TLSSocket, connect } from 'node:tls'
 import t, { type Test } from 'tap'
-import { matches } from '#support/match.js'
-import { example } from '../../docs/examples.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { archiveName, archivesUnderTest, ownArchitecture } from '../executable/archives.js'
-import { Machine } from './machine.js'
-import { Network } from './network.js'
-import { unitState } from './software.js'
+import { matches } from '#support/match.ts'
+import { example } from '../../docs/examples.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { archiveName, archivesUnderTest, ownArchitecture } from '../executable/archives.ts'
+import { Machine } from './machine.ts'
+import { Network } from './network.ts'
+import { unitState } from './software.ts'
 
 const MANUAL = {
   install: example('docs/getting-started.md', 'sha256sum'),

@@ -3,17 +3,17 @@
 //
 //   SETTING='Protect|@mount'     only settings whose name matches the expression
 //
-// Runs: nightly, long
+// Runs: release, long
 // Needs: debian machine, etcd 3.7, etcdctl 3.7
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { QUICK_START } from '../../support/reference-etcd.js'
-import { repositoryRoot } from '../../support/repository.js'
-import { Workbench } from '../../support/workbench.js'
-import { Machine } from './machine.js'
-import { PREPARATION, SETTINGS } from './settings.js'
-import { executableUnderTest, installDebianEtcd } from './software.js'
+import { QUICK_START } from '../../support/reference-etcd.ts'
+import { repositoryRoot } from '../../support/repository.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { Machine } from './machine.ts'
+import { PREPARATION, SETTINGS } from './settings.ts'
+import { executableUnderTest, installDebianEtcd } from './software.ts'
 
 /** A unit that never reports its readiness takes this long to fail. */
 const START_TIMEOUT_SECONDS = 30

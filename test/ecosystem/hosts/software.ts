@@ -1,9 +1,9 @@
 // The programs that tests install on a machine.
 import { join } from 'node:path'
-import { mustFindTool } from '../../support/repository.js'
-import type { Workbench } from '../../support/workbench.js'
-import { archivesUnderTest, ownArchitecture, unpack } from '../executable/archives.js'
-import type { Machine } from './machine.js'
+import { mustFindTool } from '../../support/repository.ts'
+import type { Workbench } from '../../support/workbench.ts'
+import { archivesUnderTest, ownArchitecture, unpack } from '../executable/archives.ts'
+import type { Machine } from './machine.ts'
 
 export const ETCD_VERSION = '3.7'
 

@@ -1,18 +1,18 @@
 // The units of deploy/ on a new machine, installed by the lines of the manual: with the executable, and with the npm
 // package.
 //
-// Runs: nightly, long
+// Runs: release, long
 // Needs: debian machine, etcd 3.7, etcdctl 3.7
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { example } from '../../docs/examples.js'
-import { repositoryRoot } from '../../support/repository.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { archiveName, archivesUnderTest, ownArchitecture } from '../executable/archives.js'
-import { Machine } from './machine.js'
-import { unitState } from './software.js'
+import { example } from '../../docs/examples.ts'
+import { repositoryRoot } from '../../support/repository.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { archiveName, archivesUnderTest, ownArchitecture } from '../executable/archives.ts'
+import { Machine } from './machine.ts'
+import { unitState } from './software.ts'
 
 const ARCHIVE = archiveName(ownArchitecture)
 const KUBEADM_PKI = '/etc/kubernetes/pki/etcd'

@@ -1,18 +1,18 @@
 // Two machines with a witness, under the unit of deploy/ and its sandbox. The credentials are in /etc/default/etcd.
-// It is nightly because it boots machines, which takes root and a root file system that the gate does not install.
+// It is outside the gate because it boots machines, which takes root and a root file system that the gate does not install.
 //
-// Runs: nightly, long
+// Runs: release, long
 // Needs: debian machine, moto_server
 import { join } from 'node:path'
 import t from 'tap'
-import { ObjectStorage } from '../../support/object-storage.js'
-import { repositoryRoot } from '../../support/repository.js'
-import { waitFor } from '../../support/wait.js'
-import { WITNESS_URL } from '../../support/witness.js'
-import { Workbench } from '../../support/workbench.js'
-import { Machine } from './machine.js'
-import { Network } from './network.js'
-import { executableUnderTest, unitState } from './software.js'
+import { ObjectStorage } from '../../support/object-storage.ts'
+import { repositoryRoot } from '../../support/repository.ts'
+import { waitFor } from '../../support/wait.ts'
+import { WITNESS_URL } from '../../support/witness.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { Machine } from './machine.ts'
+import { Network } from './network.ts'
+import { executableUnderTest, unitState } from './software.ts'
 
 const PATIENT = '--command-timeout=60s'
 

@@ -1,15 +1,15 @@
 // The Helm chart on a real Kubernetes whose own store is quorate, with generated secrets. No `member` command is
 // needed.
 //
-// Runs: nightly, alone
+// Runs: release, alone
 // Needs: kubernetes node, helm, moto_server, etcdctl 3.7, openssl
 import t from 'tap'
 import { parse } from 'yaml'
-import { CertificateLab } from '#support/net/tls/certificates.js'
-import { example } from '../../docs/examples.js'
-import { Workbench } from '../../support/workbench.js'
-import { KubernetesNode } from './node.js'
-import { Release, STORAGE, startWriting } from './release.js'
+import { CertificateLab } from '#support/net/tls/certificates.ts'
+import { example } from '../../docs/examples.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { KubernetesNode } from './node.ts'
+import { Release, STORAGE, startWriting } from './release.ts'
 
 const workbench = new Workbench(t)
 const node = await KubernetesNode.start(workbench)

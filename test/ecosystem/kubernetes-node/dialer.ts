@@ -1,8 +1,8 @@
 // Opens one connection after the other until standard input ends, then prints the outcome. Runs in the node's network:
-//   node dialer.js ADDRESS PORT
+//   node dialer.ts ADDRESS PORT
 import { once } from 'node:events'
 import { connect } from 'node:net'
-import { delay } from '../../support/wait.js'
+import { delay } from '../../support/wait.ts'
 
 export interface Dialed {
   /** Number of accepted connections. */

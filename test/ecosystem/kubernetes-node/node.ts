@@ -1,10 +1,10 @@
 // A real Kubernetes node (scripts/kubernetes-node), which ends with the test. Programs run in its network, where
 // services and pods have names.
 import { join } from 'node:path'
-import { Child, cleanEnvironment } from '../../support/child.js'
-import { repositoryRoot } from '../../support/repository.js'
-import { waitFor } from '../../support/wait.js'
-import type { Workbench } from '../../support/workbench.js'
+import { Child, cleanEnvironment } from '../../support/child.ts'
+import { repositoryRoot } from '../../support/repository.ts'
+import { waitFor } from '../../support/wait.ts'
+import type { Workbench } from '../../support/workbench.ts'
 
 const SCRIPT = join(repositoryRoot, 'scripts/kubernetes-node')
 const START_TIMEOUT_MS = 6 * 60_000

@@ -1,12 +1,12 @@
 // The Helm chart beside other releases of its namespace, through restarts, rollbacks and pods that cannot start.
 //
-// Runs: nightly, alone
+// Runs: release, alone
 // Needs: kubernetes node, helm, moto_server, etcdctl 3.7, openssl
 import t from 'tap'
-import { example } from '../../docs/examples.js'
-import { Workbench } from '../../support/workbench.js'
-import { KubernetesNode } from './node.js'
-import { Release, startDialing, startWriting } from './release.js'
+import { example } from '../../docs/examples.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { KubernetesNode } from './node.ts'
+import { Release, startDialing, startWriting } from './release.ts'
 
 const MEMBERS = ['etcd-0', 'etcd-1', 'etcd-2']
 /** One for each member and each neighbour. */

@@ -3,14 +3,14 @@
 import { mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Test } from 'tap'
-import type { ConnectOptions } from '#src/connect.js'
-import type { CertificateLab } from '#support/net/tls/certificates.js'
-import { example } from '../../docs/examples.js'
-import { mustFindTool, repositoryRoot } from '../../support/repository.js'
-import { HANG_MS, waitFor } from '../../support/wait.js'
-import type { Dialed } from './dialer.js'
-import type { KubernetesNode } from './node.js'
-import type { Written } from './writer.js'
+import type { ConnectOptions } from '#src/connect.ts'
+import type { CertificateLab } from '#support/net/tls/certificates.ts'
+import { example } from '../../docs/examples.ts'
+import { mustFindTool, repositoryRoot } from '../../support/repository.ts'
+import { HANG_MS, waitFor } from '../../support/wait.ts'
+import type { Dialed } from './dialer.ts'
+import type { KubernetesNode } from './node.ts'
+import type { Written } from './writer.ts'
 
 const PATIENT = { timeoutMs: 180_000, intervalMs: 500 }
 
@@ -54,7 +54,7 @@ export const startWriting = async (
   node: Pick<KubernetesNode, 'spawn'>,
   ...clients: readonly ConnectOptions[]
 ): Promise<{ done(): Promise<Written> }> => {
-  const end = await startClient<Written>(node, 'writer.js', ...clients.map((options) => JSON.stringify(options)))
+  const end = await startClient<Written>(node, 'writer.ts', ...clients.map((options) => JSON.stringify(options)))
   return {
     done: async () => {
       const written = await end()
@@ -91,7 +91,7 @@ export const failsNoWrite = async (
 /** Connects to the client service until `done` is called, which checks that every connection was accepted. */
 export const startDialing = async (t: Test, node: KubernetesNode): Promise<{ done(): Promise<void> }> => {
   const address = await node.kubectl('get', 'service/etcd-client', '--output=jsonpath={.spec.clusterIP}')
-  const end = await startClient<Dialed>(node, 'dialer.js', address, '2379')
+  const end = await startClient<Dialed>(node, 'dialer.ts', address, '2379')
   return {
     done: async () => {
       const { count, failures } = await end()

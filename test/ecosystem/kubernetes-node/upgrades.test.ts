@@ -1,22 +1,22 @@
 // Upgrades from the last release to the Helm chart, and the chart as a dependency, on a real Kubernetes.
 //
-// Runs: nightly, alone
+// Runs: release, alone
 // Needs: kubernetes node, helm, moto_server, etcdctl 3.7, openssl
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { parse } from 'yaml'
-import type { ConnectOptions } from '#src/connect.js'
-import { CertificateLab } from '#support/net/tls/certificates.js'
-import { example } from '../../docs/examples.js'
-import { versionAt, versionsIn } from '../containers/versions.js'
-import { CHART, unpackChart, writeParentChart } from '../deploy/helm.js'
-import { mustFindTool, repositoryRoot } from '../../support/repository.js'
-import { Workbench } from '../../support/workbench.js'
-import { buildToPack, cannotBuild } from '../../integration/upgrade/build-release.js'
-import { LAST_RELEASE } from '../../integration/upgrade/releases.js'
-import { KubernetesNode } from './node.js'
-import { Release, STORAGE, failsNoWrite, startDialing } from './release.js'
+import type { ConnectOptions } from '#src/connect.ts'
+import { CertificateLab } from '#support/net/tls/certificates.ts'
+import { example } from '../../docs/examples.ts'
+import { versionAt, versionsIn } from '../containers/versions.ts'
+import { CHART, unpackChart, writeParentChart } from '../deploy/helm.ts'
+import { mustFindTool, repositoryRoot } from '../../support/repository.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { buildToPack, cannotBuild } from '../../integration/upgrade/build-release.ts'
+import { LAST_RELEASE } from '../../integration/upgrade/releases.ts'
+import { KubernetesNode } from './node.ts'
+import { Release, STORAGE, failsNoWrite, startDialing } from './release.ts'
 
 const UPGRADE = example('docs/operating/kubernetes.md', 'kubectl exec etcd-0 -- quorate status')
 const ROLLOUT = ['--timeout=240s']

@@ -1,15 +1,15 @@
-// The Helm chart with two members and a witness, on a real Kubernetes. It is nightly because the node needs root.
+// The Helm chart with two members and a witness, on a real Kubernetes. It is outside the gate because the node needs root.
 //
-// Runs: nightly, alone
+// Runs: release, alone
 // Needs: kubernetes node, helm, moto_server, etcdctl 3.7, openssl
 import t from 'tap'
 import { parse } from 'yaml'
-import { CertificateLab } from '#support/net/tls/certificates.js'
-import { example } from '../../docs/examples.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { KubernetesNode } from './node.js'
-import { Release, STORAGE, startDialing, startWriting } from './release.js'
+import { CertificateLab } from '#support/net/tls/certificates.ts'
+import { example } from '../../docs/examples.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { KubernetesNode } from './node.ts'
+import { Release, STORAGE, startDialing, startWriting } from './release.ts'
 
 const PAIR = ['etcd-0', 'etcd-1']
 

@@ -1,8 +1,8 @@
 // Writes numbered keys until standard input ends, then prints the outcome. Runs in the node's network:
-//   node writer.js '{ "endpoints": "http://etcd-client.NAMESPACE:2379" }'...      options of `connect`, for each client
+//   node writer.ts '{ "endpoints": "http://etcd-client.NAMESPACE:2379" }'...      options of `connect`, for each client
 import { once } from 'node:events'
-import { type ConnectOptions, connect } from '#src/connect.js'
-import { Ledger } from '../../support/ledger.js'
+import { type ConnectOptions, connect } from '#src/connect.ts'
+import { Ledger } from '../../support/ledger.ts'
 
 export interface Written {
   /** Number of acknowledged writes. */

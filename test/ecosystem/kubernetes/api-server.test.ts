@@ -1,17 +1,17 @@
 // Uses quorate as the store of Kubernetes: its API server writes, lists and watches while the cluster loses its leader,
 // and keeps running while the cluster is restored, or forced from a stale member.
 //
-// Runs: nightly, alone
+// Runs: release, alone
 // Needs: kube-apiserver
 import { join } from 'node:path'
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import { quorateCommand } from '../../support/quorate-command.js'
-import { startSecureCluster } from '../../support/secure-cluster.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { type ApiResponse, ApiServer, type Thing, type WatchEvent } from './api-server.js'
+import { matches } from '#support/match.ts'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.ts'
+import { quorateCommand } from '../../support/quorate-command.ts'
+import { startSecureCluster } from '../../support/secure-cluster.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { type ApiResponse, ApiServer, type Thing, type WatchEvent } from './api-server.ts'
 
 const MAPS = '/api/v1/namespaces/default/configmaps'
 const COUNT = 40

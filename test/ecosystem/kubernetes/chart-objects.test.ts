@@ -1,16 +1,16 @@
 // Shows every object that the Helm chart renders to Kubernetes' API server, which checks fields, names and values
 // without keeping it.
 //
-// Runs: nightly, alone
+// Runs: release, alone
 // Needs: kube-apiserver, helm
 import t from 'tap'
 import { parseAllDocuments } from 'yaml'
-import { CertificateLab } from '#support/net/tls/certificates.js'
-import { VALUES, hasAccounts } from '../deploy/chart-values.js'
-import { CHART, helm } from '../deploy/helm.js'
-import { missing } from '../../support/repository.js'
-import { Workbench } from '../../support/workbench.js'
-import { ApiServer } from './api-server.js'
+import { CertificateLab } from '#support/net/tls/certificates.ts'
+import { VALUES, hasAccounts } from '../deploy/chart-values.ts'
+import { CHART, helm } from '../deploy/helm.ts'
+import { missing } from '../../support/repository.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { ApiServer } from './api-server.ts'
 
 interface Rendered {
   readonly apiVersion: string

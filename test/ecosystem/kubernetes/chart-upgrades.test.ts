@@ -1,18 +1,18 @@
 // Installs and upgrades the Helm chart on Kubernetes' API server, where its lookups work. No pods run: the test writes
 // their status.
 //
-// Runs: nightly, alone
+// Runs: release, alone
 // Needs: kube-apiserver, helm
 import t, { type Test } from 'tap'
 import { parse } from 'yaml'
-import { containing, matches } from '#support/match.js'
-import { CertificateLab } from '#support/net/tls/certificates.js'
-import { CHART, type HelmResult, helm, unpackChart, writeParentChart } from '../deploy/helm.js'
-import { missing } from '../../support/repository.js'
-import { Workbench } from '../../support/workbench.js'
-import { cannotBuild } from '../../integration/upgrade/build-release.js'
-import { LAST_RELEASE } from '../../integration/upgrade/releases.js'
-import { ApiServer } from './api-server.js'
+import { containing, matches } from '#support/match.ts'
+import { CertificateLab } from '#support/net/tls/certificates.ts'
+import { CHART, type HelmResult, helm, unpackChart, writeParentChart } from '../deploy/helm.ts'
+import { missing } from '../../support/repository.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { cannotBuild } from '../../integration/upgrade/build-release.ts'
+import { LAST_RELEASE } from '../../integration/upgrade/releases.ts'
+import { ApiServer } from './api-server.ts'
 
 /** Commit of chart 0.1.0, whose secrets have no policy, and one of a chart that adds it. */
 const [FIRST_CHART, RESCUING_CHART] = ['235b9f2', '4f8bb63']

@@ -1,14 +1,14 @@
 // A Kubernetes control plane without nodes: one member, the API server, kubectl and, if asked for, the controllers.
 import { join } from 'node:path'
-import { CertificateLab } from '#support/net/tls/certificates.js'
-import type { Child } from '../../support/child.js'
-import type { CommandResult } from '../../support/etcdctl.js'
-import { quorateCommand } from '../../support/quorate-command.js'
-import { missing, mustFindTool } from '../../support/repository.js'
-import type { Server } from '../../support/server.js'
-import { delay, waitFor } from '../../support/wait.js'
-import type { Workbench } from '../../support/workbench.js'
-import { ApiServer } from './api-server.js'
+import { CertificateLab } from '#support/net/tls/certificates.ts'
+import type { Child } from '../../support/child.ts'
+import type { CommandResult } from '../../support/etcdctl.ts'
+import { quorateCommand } from '../../support/quorate-command.ts'
+import { missing, mustFindTool } from '../../support/repository.ts'
+import type { Server } from '../../support/server.ts'
+import { delay, waitFor } from '../../support/wait.ts'
+import type { Workbench } from '../../support/workbench.ts'
+import { ApiServer } from './api-server.ts'
 
 const CHURN_PAUSE_MS = 300
 

@@ -1,16 +1,16 @@
 // A flood of events in a real control plane: the operator finds and limits it, while deletions and the leader election
 // go on. Once with readable values, and once with values that the API server encrypts.
 //
-// Runs: nightly, alone
+// Runs: release, alone
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import type { ClusterActivity } from '#src/tools/cli/keys/top-merge.js'
-import { matches } from '#support/match.js'
-import type { Du } from '../../integration/inspect/support.js'
-import { delay, waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { ControlPlane, missingControlPlane } from './control-plane.js'
+import type { ClusterActivity } from '#src/tools/cli/keys/top-merge.ts'
+import { matches } from '#support/match.ts'
+import type { Du } from '../../integration/inspect/support.ts'
+import { delay, waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { ControlPlane, missingControlPlane } from './control-plane.ts'
 
 const PATIENT = { timeoutMs: 240_000, intervalMs: 250 }
 const WRITERS = 4

@@ -2,16 +2,16 @@
 //
 //   SAMPLES=rewrite   also writes the samples of src/kubernetes/testdata/, which the unit tests read
 //
-// Runs: nightly, alone
+// Runs: release, alone
 // Needs: kube-apiserver, kube-controller-manager, kubectl, openssl
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { parseAllDocuments } from 'yaml'
-import { repositoryRoot } from '../../support/repository.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { ControlPlane, missingControlPlane } from './control-plane.js'
+import { repositoryRoot } from '../../support/repository.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { ControlPlane, missingControlPlane } from './control-plane.ts'
 
 interface Stored {
   readonly kind: string

@@ -1,15 +1,15 @@
 // What undelete checks before it writes, in a real control plane while another namespace changes: things that the API
 // server keeps unique, and values that it encrypts or stores as CBOR.
 //
-// Runs: nightly, alone
+// Runs: release, alone
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { containing, matches } from '#support/match.js'
-import { Operator } from '../../integration/inspect/support.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { ControlPlane, missingControlPlane } from './control-plane.js'
+import { containing, matches } from '#support/match.ts'
+import { Operator } from '../../integration/inspect/support.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { ControlPlane, missingControlPlane } from './control-plane.ts'
 
 const POLL = { timeoutMs: 180_000, intervalMs: 500 }
 const ENCRYPTION = {

@@ -1,14 +1,14 @@
 // A namespace is deleted by mistake and undeleted, while the API server and all default controllers keep running, and
 // other namespaces change.
 //
-// Runs: nightly, alone
+// Runs: release, alone
 import t from 'tap'
-import { compressed } from '#support/kubernetes.js'
-import { matches } from '#support/match.js'
-import { Operator } from '../../integration/inspect/support.js'
-import { delay, waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { ControlPlane, missingControlPlane } from './control-plane.js'
+import { compressed } from '#support/kubernetes.ts'
+import { matches } from '#support/match.ts'
+import { Operator } from '../../integration/inspect/support.ts'
+import { delay, waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { ControlPlane, missingControlPlane } from './control-plane.ts'
 
 /** The garbage collector looks for new kinds every 30 s, and the namespace controller waits 5 s before it acts. */
 const OBSERVATION_MS = 60_000

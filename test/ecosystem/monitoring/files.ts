@@ -2,8 +2,8 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parse } from 'yaml'
-import { repositoryRoot } from '../../support/repository.js'
-import type { AlertFile, AlertRule } from './mixin.js'
+import { repositoryRoot } from '../../support/repository.ts'
+import type { AlertFile, AlertRule } from './mixin.ts'
 
 export const MEMBER_ALERTS = join(repositoryRoot, 'deploy/monitoring/alerts.yml')
 export const BACKUP_ALERTS = join(repositoryRoot, 'deploy/monitoring/backup-alerts.yml')

@@ -1,7 +1,7 @@
 // Clients on every member, so that every metric on a dashboard changes.
-import type { ClusterMember } from '../../support/cluster.js'
-import type { LeaseGrantResponse } from '../../support/messages.js'
-import { delay } from '../../support/wait.js'
+import type { ClusterMember } from '../../support/cluster.ts'
+import type { LeaseGrantResponse } from '../../support/messages.ts'
+import { delay } from '../../support/wait.ts'
 
 const VALUE = Buffer.alloc(1024, 'v')
 const PAUSE_MS = 5

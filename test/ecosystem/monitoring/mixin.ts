@@ -1,7 +1,7 @@
 // Prometheus queries of etcd's own alert rules and dashboard (from scripts/install/operator-tools.sh).
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { repositoryRoot } from '../../support/repository.js'
+import { repositoryRoot } from '../../support/repository.ts'
 
 const directory = join(repositoryRoot, '.reference/mixin')
 

@@ -1,11 +1,11 @@
 // A real Prometheus that scrapes members under test and evaluates alert rules every second.
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Child } from '../../support/child.js'
-import { freePort } from '../../support/ports.js'
-import { findTool } from '../../support/repository.js'
-import { waitFor } from '../../support/wait.js'
-import type { Workbench } from '../../support/workbench.js'
+import type { Child } from '../../support/child.ts'
+import { freePort } from '../../support/ports.ts'
+import { findTool } from '../../support/repository.ts'
+import { waitFor } from '../../support/wait.ts'
+import type { Workbench } from '../../support/workbench.ts'
 
 export interface PrometheusOptions {
   /** host:port of each scraped target, by the name of its job. */

@@ -3,11 +3,11 @@
 // Needs: prometheus
 import t from 'tap'
 import { parse } from 'yaml'
-import { example } from '../../docs/examples.js'
-import { Pki } from '../../integration/cli/pki.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { Prometheus } from './prometheus.js'
+import { example } from '../../docs/examples.ts'
+import { Pki } from '../../integration/cli/pki.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { Prometheus } from './prometheus.ts'
 
 t.test('Prometheus scrapes a member over TLS', async (t) => {
   const workbench = new Workbench(t)

@@ -1,14 +1,14 @@
 // Patroni with its own user, over TLS: it loses its token and its leases, which it detects by the texts of errors.
 // Patroni 3.0 reads them from a field that later releases of etcd removed; on such an etcd its primary steps down here.
 //
-// Runs: nightly, alone
+// Runs: release, alone
 // Needs: patroni, initdb
 import t from 'tap'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import type { CallOptions } from '../../support/grpc-client.js'
-import { delay, waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { PatroniNode } from './node.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.ts'
+import type { CallOptions } from '../../support/grpc-client.ts'
+import { delay, waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { PatroniNode } from './node.ts'
 
 const NAME = 'patroni'
 const PASSWORD = 'of-patroni'

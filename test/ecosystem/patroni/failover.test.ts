@@ -1,12 +1,12 @@
 // Patroni with two PostgreSQL nodes and three members: first etcd loses its leader, then PostgreSQL its primary.
 //
-// Runs: nightly, alone
+// Runs: release, alone
 // Needs: patroni, initdb
 import t from 'tap'
-import type { RangeResponse } from '../../support/messages.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { PatroniNode, TTL_S } from './node.js'
+import type { RangeResponse } from '../../support/messages.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { PatroniNode, TTL_S } from './node.ts'
 
 /** Timeout for steps that take Patroni and PostgreSQL some seconds on an idle machine. */
 const PATIENCE = { timeoutMs: 60_000, intervalMs: 200 }

@@ -3,11 +3,11 @@ import { execFile, execFileSync } from 'node:child_process'
 import { chownSync, copyFileSync, cpSync, readFileSync, realpathSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
-import type { Child } from '../../support/child.js'
-import { freePort } from '../../support/ports.js'
-import { findTool, repositoryRoot } from '../../support/repository.js'
-import { within } from '../../support/wait.js'
-import type { Workbench } from '../../support/workbench.js'
+import type { Child } from '../../support/child.ts'
+import { freePort } from '../../support/ports.ts'
+import { findTool, repositoryRoot } from '../../support/repository.ts'
+import { within } from '../../support/wait.ts'
+import type { Workbench } from '../../support/workbench.ts'
 
 /** TTL of the leader key after `hurry` was called. */
 export const TTL_S = 10

@@ -4,18 +4,18 @@
 // Debian's Patroni 3.0.2 does not serve here. It writes the leader key without a condition if its cache names it as the
 // leader, and so can take the key from its successor when a link heals.
 //
-// It is nightly because the gate installs neither PostgreSQL nor Patroni nor MinIO.
+// It is outside the gate because the gate installs neither PostgreSQL nor Patroni nor MinIO.
 //
-// Runs: nightly, alone
+// Runs: release, alone
 // Needs: patroni-4, initdb, minio
 import t from 'tap'
-import { type Relay, relayTo } from '../../integration/embed/relay.js'
-import { type ClusterMember, freeAddress } from '../../support/cluster.js'
-import { ObjectStorage, storageEnvironment } from '../../support/object-storage.js'
-import { delay, waitFor } from '../../support/wait.js'
-import { WITNESS_FLAG, waitProtected, witnessOf } from '../../support/witness.js'
-import { Workbench } from '../../support/workbench.js'
-import { PatroniNode } from './node.js'
+import { type Relay, relayTo } from '../../integration/embed/relay.ts'
+import { type ClusterMember, freeAddress } from '../../support/cluster.ts'
+import { ObjectStorage, storageEnvironment } from '../../support/object-storage.ts'
+import { delay, waitFor } from '../../support/wait.ts'
+import { WITNESS_FLAG, waitProtected, witnessOf } from '../../support/witness.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { PatroniNode } from './node.ts'
 
 const WRITE_PAUSE_MS = 200
 

@@ -1,14 +1,14 @@
 // Patroni's client leaves a member after a timeout, but not after an error. So a member without a leader must let it wait.
 //
-// Runs: nightly
+// Runs: release
 // Needs: patroni
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t from 'tap'
-import { repositoryRoot } from '../../support/repository.js'
-import { HANG_MS, waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { repositoryRoot } from '../../support/repository.ts'
+import { HANG_MS, waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 /** Begins at the first URL, and prints the URL at which each put has succeeded. */
 const PUTS = `

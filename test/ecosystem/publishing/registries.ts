@@ -6,11 +6,11 @@ import { type AddressInfo, connect, createServer as createTcpServer } from 'node
 import { join } from 'node:path'
 import { pipeline } from 'node:stream'
 import { json } from 'node:stream/consumers'
-import type { CertificateLab } from '#support/net/tls/certificates.js'
-import { freePort, isListening } from '../../support/ports.js'
-import { mustFindTool } from '../../support/repository.js'
-import { waitFor } from '../../support/wait.js'
-import type { Workbench } from '../../support/workbench.js'
+import type { CertificateLab } from '#support/net/tls/certificates.ts'
+import { freePort, isListening } from '../../support/ports.ts'
+import { mustFindTool } from '../../support/repository.ts'
+import { waitFor } from '../../support/wait.ts'
+import type { Workbench } from '../../support/workbench.ts'
 
 const TLS_HANDSHAKE = 22
 

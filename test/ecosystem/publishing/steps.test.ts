@@ -1,21 +1,21 @@
 // The steps of scripts/release.sh in their order, with registries of this test.
 //
-// Runs: nightly, long
+// Runs: release, long
 // Needs: container engine, docker-buildx, docker-registry, helm, etcdctl, openssl
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { copyFileSync, mkdirSync, readFileSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { containing, matches } from '#support/match.js'
-import { CertificateLab } from '#support/net/tls/certificates.js'
-import { example } from '../../docs/examples.js'
-import { cleanEnvironment } from '../../support/child.js'
-import { mustFindTool, repositoryRoot } from '../../support/repository.js'
-import { Workbench } from '../../support/workbench.js'
-import { Engine } from '../containers/engine.js'
-import { ARCHITECTURES, archiveName, version } from '../executable/archives.js'
-import { PackageRegistry, startImageRegistry } from './registries.js'
+import { containing, matches } from '#support/match.ts'
+import { CertificateLab } from '#support/net/tls/certificates.ts'
+import { example } from '../../docs/examples.ts'
+import { cleanEnvironment } from '../../support/child.ts'
+import { mustFindTool, repositoryRoot } from '../../support/repository.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { Engine } from '../containers/engine.ts'
+import { ARCHITECTURES, archiveName, version } from '../executable/archives.ts'
+import { PackageRegistry, startImageRegistry } from './registries.ts'
 
 const workbench = new Workbench(t)
 const lab = workbench.own(new CertificateLab())

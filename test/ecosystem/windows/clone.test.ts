@@ -1,22 +1,22 @@
 // The README's two commands under Wine, in a clone of the last commit with the settings of Git for Windows.
 //
-// Runs: nightly, alone
+// Runs: release, alone
 // Needs: wine for node, git
 import { execFileSync } from 'node:child_process'
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { GrpcClient } from '../../support/grpc-client.js'
-import { LogCheck } from '../../support/log-check.js'
-import type { RangeResponse } from '../../support/messages.js'
-import { freePort } from '../../support/ports.js'
-import { PACKAGE } from '../../support/program.js'
-import { repositoryRoot } from '../../support/repository.js'
-import { LONG_REQUEST_TIMEOUT, READY_LINE } from '../../support/server.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { Wine } from './wine.js'
+import { matches } from '#support/match.ts'
+import { GrpcClient } from '../../support/grpc-client.ts'
+import { LogCheck } from '../../support/log-check.ts'
+import type { RangeResponse } from '../../support/messages.ts'
+import { freePort } from '../../support/ports.ts'
+import { PACKAGE } from '../../support/program.ts'
+import { repositoryRoot } from '../../support/repository.ts'
+import { LONG_REQUEST_TIMEOUT, READY_LINE } from '../../support/server.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { Wine } from './wine.ts'
 
 const workbench = new Workbench(t)
 const wine = Wine.open(workbench)

@@ -1,15 +1,15 @@
 // The brief form of the scenario of `startMember` under Wine, with the packed package.
 //
-// Runs: nightly, long
+// Runs: release, long
 // Needs: wine for node
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { pack } from '../../integration/service/installed.js'
-import { BRIEF, runScenario } from '../../integration/service/scenario.js'
-import { Workbench } from '../../support/workbench.js'
-import { Wine } from './wine.js'
+import { pack } from '../../integration/service/installed.ts'
+import { BRIEF, runScenario } from '../../integration/service/scenario.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { Wine } from './wine.ts'
 
 t.test('a service is its own cluster', async (t) => {
   const workbench = new Workbench(t)

@@ -2,9 +2,9 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import { cpSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { type Child, cleanEnvironment } from '../../support/child.js'
-import { mustFindTool, repositoryRoot } from '../../support/repository.js'
-import type { Workbench } from '../../support/workbench.js'
+import { type Child, cleanEnvironment } from '../../support/child.ts'
+import { mustFindTool, repositoryRoot } from '../../support/repository.ts'
+import type { Workbench } from '../../support/workbench.ts'
 
 const FILES = join(repositoryRoot, '.reference/windows')
 const LIBRARY = 'bcryptprimitives.dll'

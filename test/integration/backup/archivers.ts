@@ -3,12 +3,12 @@
 import assert from 'node:assert/strict'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { SeededRandom } from '#support/base.js'
-import { FOREIGN_CONTENT, foreignInArchive } from '#support/storage/foreign-files.js'
-import type { Child } from '../../support/child.js'
-import { repositoryRoot } from '../../support/repository.js'
-import { waitFor } from '../../support/wait.js'
-import type { Workbench } from '../../support/workbench.js'
+import type { SeededRandom } from '#support/base.ts'
+import { FOREIGN_CONTENT, foreignInArchive } from '#support/storage/foreign-files.ts'
+import type { Child } from '../../support/child.ts'
+import { repositoryRoot } from '../../support/repository.ts'
+import { waitFor } from '../../support/wait.ts'
+import type { Workbench } from '../../support/workbench.ts'
 
 export const PROGRAM = join(repositoryRoot, 'bin/quorate.js')
 

@@ -1,9 +1,9 @@
 // Compares a state restored from an archive with the model.
 
 import type { Test } from 'tap'
-import { type Archive, openPointInTime, type RecoveryTarget } from '#src/backup/archive/index.js'
-import type { Model } from './model.js'
-import { readState, stateText } from './state.js'
+import { type Archive, openPointInTime, type RecoveryTarget } from '#src/backup/archive/index.ts'
+import type { Model } from './model.ts'
+import { readState, stateText } from './state.ts'
 
 const GUESSED_TTL = 60
 

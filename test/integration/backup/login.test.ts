@@ -3,14 +3,14 @@
 // Needs: etcd 3.7
 import { join } from 'node:path'
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { rejects } from '#support/match.js'
-import { GrpcClient } from '../../support/grpc-client.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { relayTo } from '../embed/relay.js'
-import { AUTH_FLAGS, Operator, enableUsers } from '../inspect/support.js'
-import { Archivers } from './archivers.js'
+import { seededRandom } from '#support/base.ts'
+import { rejects } from '#support/match.ts'
+import { GrpcClient } from '../../support/grpc-client.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { relayTo } from '../embed/relay.ts'
+import { AUTH_FLAGS, Operator, enableUsers } from '../inspect/support.ts'
+import { Archivers } from './archivers.ts'
 
 t.test('saves a snapshot with authentication, and logs in again at a cluster with a shorter log', async (t) => {
   const workbench = new Workbench(t)

@@ -1,13 +1,13 @@
 // An archiver that was given one member continues when every member has been replaced.
 
 import t from 'tap'
-import { Archive, DirectoryStore, listTimelines, type TimelineRange } from '#src/backup/archive/index.js'
-import { seededRandom } from '#support/base.js'
-import { nodeFileSystem } from '#src/host/index.js'
-import { STEADY_LEADER } from '../../support/cluster.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { Archivers } from './archivers.js'
+import { Archive, DirectoryStore, listTimelines, type TimelineRange } from '#src/backup/archive/index.ts'
+import { seededRandom } from '#support/base.ts'
+import { nodeFileSystem } from '#src/host/index.ts'
+import { STEADY_LEADER } from '../../support/cluster.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { Archivers } from './archivers.ts'
 
 t.test('learns the current members from the previous ones', async (t) => {
   const workbench = new Workbench(t)

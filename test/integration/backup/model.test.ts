@@ -15,22 +15,22 @@ import {
   openPointInTime,
   type RecoveryTarget,
   verifyArchive,
-} from '#src/backup/archive/index.js'
-import { isArchiveName } from '#src/backup/archive/names.js'
-import { runSeed, seededRandom, type SeededRandom } from '#support/base.js'
-import { nodeFileSystem } from '#src/host/index.js'
-import { GrpcClient } from '../../support/grpc-client.js'
-import { freePort } from '../../support/ports.js'
-import { missingReference, ReferenceEtcd } from '../../support/reference-etcd.js'
-import { missing, mustFindTool } from '../../support/repository.js'
-import type { ServerKind } from '../../support/server.js'
-import { delay, waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { Archivers, PROGRAM } from './archivers.js'
-import { checkMoment } from './check.js'
-import { Model } from './model.js'
-import { askState, readState, stateText } from './state.js'
-import { ModelTraffic } from './traffic.js'
+} from '#src/backup/archive/index.ts'
+import { isArchiveName } from '#src/backup/archive/names.ts'
+import { runSeed, seededRandom, type SeededRandom } from '#support/base.ts'
+import { nodeFileSystem } from '#src/host/index.ts'
+import { GrpcClient } from '../../support/grpc-client.ts'
+import { freePort } from '../../support/ports.ts'
+import { missingReference, ReferenceEtcd } from '../../support/reference-etcd.ts'
+import { missing, mustFindTool } from '../../support/repository.ts'
+import type { ServerKind } from '../../support/server.ts'
+import { delay, waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { Archivers, PROGRAM } from './archivers.ts'
+import { checkMoment } from './check.ts'
+import { Model } from './model.ts'
+import { askState, readState, stateText } from './state.ts'
+import { ModelTraffic } from './traffic.ts'
 
 const SECONDS = Number(process.env.QUORATE_BACKUP_SECONDS ?? 0)
 const SEED = runSeed()

@@ -1,6 +1,6 @@
 // A model of the store at each revision, built from the responses to a single client that writes alone.
 
-import { type PointInTime, stateText } from './state.js'
+import { type PointInTime, stateText } from './state.ts'
 
 export interface ModelKey {
   readonly value: string

@@ -1,15 +1,15 @@
 // A cluster advertises a URL that leads to an unrelated server with the same IDs, as localhost does behind a tunnel.
 
 import t from 'tap'
-import { Archive, DirectoryStore, openPointInTime } from '#src/backup/archive/index.js'
-import { nodeFileSystem } from '#src/host/index.js'
-import { seededRandom } from '#support/base.js'
-import { freePort } from '../../support/ports.js'
-import type { Server } from '../../support/server.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { Archivers } from './archivers.js'
-import { readState } from './state.js'
+import { Archive, DirectoryStore, openPointInTime } from '#src/backup/archive/index.ts'
+import { nodeFileSystem } from '#src/host/index.ts'
+import { seededRandom } from '#support/base.ts'
+import { freePort } from '../../support/ports.ts'
+import type { Server } from '../../support/server.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { Archivers } from './archivers.ts'
+import { readState } from './state.ts'
 
 const put = async ({ url }: Server, key: string): Promise<unknown> =>
   (await fetch(`${url}/v3/kv/put`, { method: 'POST', body: JSON.stringify({ key: btoa(key) }) })).json()

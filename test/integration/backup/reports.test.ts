@@ -1,16 +1,16 @@
 // The archiver's report on its way to the other members and to `quorate status`.
 import { join } from 'node:path'
 import t from 'tap'
-import { REPORT_HEADER, parseJournal, reportText } from '#src/api/status/index.js'
-import { systemClock } from '#src/host/index.js'
-import { messageOf, quoratepeer } from '#src/proto/index.js'
-import { callMemberAt } from '#src/tools/cli/common/members.js'
-import { containing, matches } from '#support/match.js'
-import { STEADY_LEADER } from '../../support/cluster.js'
-import { frequentCommand, quorateCommand } from '../../support/quorate-command.js'
-import { HANG_MS, waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { PROGRAM } from './archivers.js'
+import { REPORT_HEADER, parseJournal, reportText } from '#src/api/status/index.ts'
+import { systemClock } from '#src/host/index.ts'
+import { messageOf, quoratepeer } from '#src/proto/index.ts'
+import { callMemberAt } from '#src/tools/cli/common/members.ts'
+import { containing, matches } from '#support/match.ts'
+import { STEADY_LEADER } from '../../support/cluster.ts'
+import { frequentCommand, quorateCommand } from '../../support/quorate-command.ts'
+import { HANG_MS, waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { PROGRAM } from './archivers.ts'
 
 const journalAt = async (url: string): Promise<unknown> => (await fetch(`${url}/quorate/journal`)).json()
 

@@ -3,9 +3,9 @@
 import { Readable } from 'node:stream'
 import { S3Client } from '@aws-sdk/client-s3'
 import t from 'tap'
-import { S3Bucket } from '#src/backup/archive/s3/index.js'
-import { memorySource } from '#src/storage/index.js'
-import { rejects } from '#support/match.js'
+import { S3Bucket } from '#src/backup/archive/s3/index.ts'
+import { memorySource } from '#src/storage/index.ts'
+import { rejects } from '#support/match.ts'
 
 interface Request {
   readonly method: string

@@ -1,10 +1,10 @@
 // Describes the content of a store in one text, read from the rows of a state or from a server.
 
-import { KeyValueView, leasepb } from '#src/proto/index.js'
-import type { StoredState } from '#src/backup/snapshot/index.js'
-import type { GrpcClient } from '../../support/grpc-client.js'
-import type { RangeResponse } from '../../support/messages.js'
-import type { ModelKey } from './model.js'
+import { KeyValueView, leasepb } from '#src/proto/index.ts'
+import type { StoredState } from '#src/backup/snapshot/index.ts'
+import type { GrpcClient } from '../../support/grpc-client.ts'
+import type { RangeResponse } from '../../support/messages.ts'
+import type { ModelKey } from './model.ts'
 
 export interface PointInTime {
   readonly keys: ReadonlyMap<string, ModelKey>

@@ -1,11 +1,11 @@
 // Random writes by one client, which the model follows. Every transaction puts the key `mark`, which shows whether one
 // without a response was applied.
 
-import type { SeededRandom } from '#support/base.js'
-import type { GrpcClient } from '../../support/grpc-client.js'
-import type { LeaseGrantResponse, RangeResponse, TxnResponse } from '../../support/messages.js'
-import { waitFor } from '../../support/wait.js'
-import type { Change, Model } from './model.js'
+import type { SeededRandom } from '#support/base.ts'
+import type { GrpcClient } from '../../support/grpc-client.ts'
+import type { LeaseGrantResponse, RangeResponse, TxnResponse } from '../../support/messages.ts'
+import { waitFor } from '../../support/wait.ts'
+import type { Change, Model } from './model.ts'
 
 const KEYS = 40
 /** The minimum TTL, to which etcd raises shorter ones. */

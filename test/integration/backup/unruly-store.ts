@@ -3,8 +3,8 @@
 
 import { Readable } from 'node:stream'
 import { S3Client } from '@aws-sdk/client-s3'
-import { S3Bucket } from '#src/backup/archive/s3/index.js'
-import type { SeededRandom } from '#support/base.js'
+import { S3Bucket } from '#src/backup/archive/s3/index.ts'
+import type { SeededRandom } from '#support/base.ts'
 
 interface Request {
   readonly method: string

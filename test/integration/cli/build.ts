@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Build } from '#src/base/index.js'
-import { repositoryRoot } from '../../support/repository.js'
+import type { Build } from '#src/base/index.ts'
+import { repositoryRoot } from '../../support/repository.ts'
 
 /** Returns the version and the commit that the build recorded for the bundle under test. */
 export const bundledBuild = (): Build =>

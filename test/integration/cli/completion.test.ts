@@ -2,10 +2,10 @@
 import { existsSync, writeFileSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
 import t from 'tap'
-import { cleanEnvironment } from '../../support/child.js'
-import { ProgramThread, linkNamed } from '../../support/own-etcdctl.js'
-import { missing, mustFindTool } from '../../support/repository.js'
-import { Workbench } from '../../support/workbench.js'
+import { cleanEnvironment } from '../../support/child.ts'
+import { ProgramThread, linkNamed } from '../../support/own-etcdctl.ts'
+import { missing, mustFindTool } from '../../support/repository.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const workbench = new Workbench(t)
 const threads = new Map(['quorate', 'etcdctl', 'etcdutl'].map((name) => [name, workbench.own(new ProgramThread(name))]))

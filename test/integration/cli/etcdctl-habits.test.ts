@@ -1,9 +1,9 @@
 // Command lines and variables that users bring along from etcdctl.
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { ProgramThread } from '../../support/own-etcdctl.js'
-import { quorateCommand } from '../../support/quorate-command.js'
-import { Workbench } from '../../support/workbench.js'
+import { matches } from '#support/match.ts'
+import { ProgramThread } from '../../support/own-etcdctl.ts'
+import { quorateCommand } from '../../support/quorate-command.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const workbench = new Workbench(t)
 const { endpoint } = await workbench.start('quorate')

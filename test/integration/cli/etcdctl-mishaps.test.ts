@@ -2,11 +2,11 @@
 import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { relayTo } from '../embed/relay.js'
-import { Operator, fill } from '../inspect/support.js'
+import { matches } from '#support/match.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { relayTo } from '../embed/relay.ts'
+import { Operator, fill } from '../inspect/support.ts'
 
 const workbench = new Workbench(t)
 const server = await workbench.start('quorate', { flags: ['--bcrypt-cost=4'] })

@@ -2,12 +2,12 @@
 import { chownSync, readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { matches } from '#support/match.js'
-import { GrpcClient } from '../../support/grpc-client.js'
-import { linkNamed } from '../../support/own-etcdctl.js'
-import { quorateCommand } from '../../support/quorate-command.js'
-import { Workbench } from '../../support/workbench.js'
+import { seededRandom } from '#support/base.ts'
+import { matches } from '#support/match.ts'
+import { GrpcClient } from '../../support/grpc-client.ts'
+import { linkNamed } from '../../support/own-etcdctl.ts'
+import { quorateCommand } from '../../support/quorate-command.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const workbench = new Workbench(t)
 const link = linkNamed(workbench, 'etcdutl')

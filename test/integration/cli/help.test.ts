@@ -1,11 +1,11 @@
 // Help and suggestions of the program, as a user gets them.
 import t from 'tap'
-import { SUBCOMMANDS } from '#src/tools/cli/index.js'
-import { matches } from '#support/match.js'
-import { linkNamed } from '../../support/own-etcdctl.js'
-import { quorateCommand } from '../../support/quorate-command.js'
-import { missing } from '../../support/repository.js'
-import { Workbench } from '../../support/workbench.js'
+import { SUBCOMMANDS } from '#src/tools/cli/index.ts'
+import { matches } from '#support/match.ts'
+import { linkNamed } from '../../support/own-etcdctl.ts'
+import { quorateCommand } from '../../support/quorate-command.ts'
+import { missing } from '../../support/repository.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const workbench = new Workbench(t)
 const run = (line: string) => quorateCommand(workbench, line.split(' '))

@@ -2,9 +2,9 @@
 import { type KeyObject, X509Certificate, createPublicKey, generateKeyPairSync } from 'node:crypto'
 import { cpSync, mkdirSync, readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { type CertificateProfile, issueCertificate } from '#src/net/index.js'
-import { ProgramThread } from '../../support/own-etcdctl.js'
-import type { Workbench } from '../../support/workbench.js'
+import { type CertificateProfile, issueCertificate } from '#src/net/index.ts'
+import { ProgramThread } from '../../support/own-etcdctl.ts'
+import type { Workbench } from '../../support/workbench.ts'
 
 export const DAY_MS = 24 * 60 * 60_000
 

@@ -1,12 +1,12 @@
 // `verify` and `backup verify` show their progress on a terminal, and nowhere else.
 import { readdirSync } from 'node:fs'
 import t from 'tap'
-import { quorateCommand } from '../../support/quorate-command.js'
-import { serverCommand } from '../../support/server.js'
-import { onTerminal } from '../../support/terminal.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { PACKAGE } from '../../support/program.js'
+import { quorateCommand } from '../../support/quorate-command.ts'
+import { serverCommand } from '../../support/server.ts'
+import { onTerminal } from '../../support/terminal.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { PACKAGE } from '../../support/program.ts'
 
 const ON_TERMINAL = { NODE_OPTIONS: onTerminal('stderr') }
 

@@ -3,13 +3,13 @@ import { lstatSync, mkdirSync, readFileSync, readdirSync, symlinkSync, writeFile
 import { createHash } from 'node:crypto'
 import { join } from 'node:path'
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { PROGRAM } from '../../support/program.js'
-import { frequentCommand, quorateCommand } from '../../support/quorate-command.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { relayTo } from '../embed/relay.js'
-import { Operator } from '../inspect/support.js'
+import { matches } from '#support/match.ts'
+import { PROGRAM } from '../../support/program.ts'
+import { frequentCommand, quorateCommand } from '../../support/quorate-command.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { relayTo } from '../embed/relay.ts'
+import { Operator } from '../inspect/support.ts'
 
 const ON_LINUX = { skip: process.platform !== 'linux' && 'it needs Linux' }
 const workbench = new Workbench(t)

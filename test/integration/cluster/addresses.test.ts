@@ -2,12 +2,12 @@
 import { type Socket, connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import t from 'tap'
-import { type ClusterMember, STEADY_LEADER } from '../../support/cluster.js'
-import { loopback, missingIpv6 } from '../../support/ipv6.js'
-import type { RangeResponse } from '../../support/messages.js'
-import { freePort } from '../../support/ports.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { type ClusterMember, STEADY_LEADER } from '../../support/cluster.ts'
+import { loopback, missingIpv6 } from '../../support/ipv6.ts'
+import type { RangeResponse } from '../../support/messages.ts'
+import { freePort } from '../../support/ports.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 /** Forwards connections to a port of 127.0.0.1 until it is closed. */
 const forwarder = async (port: number, to: number): Promise<{ close(): void; readonly taken: number }> => {

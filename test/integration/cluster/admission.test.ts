@@ -2,9 +2,9 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import { waitForLog } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.ts'
+import { waitForLog } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const NO_CREDENTIALS = 'has no verified certificate or password'
 

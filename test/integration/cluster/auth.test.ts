@@ -2,11 +2,11 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { type ClusterMember, STEADY_LEADER } from '../../support/cluster.js'
-import { waitFor } from '../../support/wait.js'
-import { freePort } from '../../support/ports.js'
-import { Workbench } from '../../support/workbench.js'
+import { matches } from '#support/match.ts'
+import { type ClusterMember, STEADY_LEADER } from '../../support/cluster.ts'
+import { waitFor } from '../../support/wait.ts'
+import { freePort } from '../../support/ports.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const MISSED_WRITES = 400
 const WRITES_AT_ONCE = 20

@@ -1,14 +1,14 @@
 // Members in state auto with certificates, with lists that grow, at new addresses, and beside members in state new.
 import t, { type Test } from 'tap'
-import { matches } from '#support/match.js'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import type { Cluster, ClusterMember } from '../../support/cluster.js'
-import { etcdctl } from '../../support/etcdctl.js'
-import { quorateCommand } from '../../support/quorate-command.js'
-import { missing } from '../../support/repository.js'
-import { secured, startSecureCluster } from '../../support/secure-cluster.js'
-import { waitForLog } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { matches } from '#support/match.ts'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.ts'
+import type { Cluster, ClusterMember } from '../../support/cluster.ts'
+import { etcdctl } from '../../support/etcdctl.ts'
+import { quorateCommand } from '../../support/quorate-command.ts'
+import { missing } from '../../support/repository.ts'
+import { secured, startSecureCluster } from '../../support/secure-cluster.ts'
+import { waitForLog } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const AUTO = '--initial-cluster-state=auto'
 

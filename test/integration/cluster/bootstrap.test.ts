@@ -1,9 +1,9 @@
 // Members with one and the same command line begin one cluster, in whatever order they start
 // (docs/operating/autopilot.md).
 import t, { type Test } from 'tap'
-import type { Cluster, ClusterMember } from '../../support/cluster.js'
-import { HANG_MS, waitFor, waitForLog } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import type { Cluster, ClusterMember } from '../../support/cluster.ts'
+import { HANG_MS, waitFor, waitForLog } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 /** Prepares members that all get the same flags. */
 const makeCluster = async (t: Test, size: number, ...flags: string[]): Promise<Cluster> => {

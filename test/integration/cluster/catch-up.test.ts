@@ -5,12 +5,12 @@
 //
 // Runs: long
 import t, { type Test } from 'tap'
-import { seededRandom } from '#support/base.js'
-import { STEADY_LEADER, type ClusterMember } from '../../support/cluster.js'
-import type { Stream } from '../../support/grpc-client.js'
-import type { PutResponse, WatchResponse } from '../../support/messages.js'
-import { HANG_MS, waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { seededRandom } from '#support/base.ts'
+import { STEADY_LEADER, type ClusterMember } from '../../support/cluster.ts'
+import type { Stream } from '../../support/grpc-client.ts'
+import type { PutResponse, WatchResponse } from '../../support/messages.ts'
+import { HANG_MS, waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 /** Flag names that both etcd 3.5 and quorate know. */
 const SHORT_LOG = ['--snapshot-count=100', '--experimental-snapshot-catchup-entries=20']

@@ -2,13 +2,13 @@
 //
 // Needs: etcd, etcdctl
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import type { ClusterMember } from '../../support/cluster.js'
-import { etcdctl } from '../../support/etcdctl.js'
-import { freePort } from '../../support/ports.js'
-import { waitFor, waitForLog } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { matches } from '#support/match.ts'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.ts'
+import type { ClusterMember } from '../../support/cluster.ts'
+import { etcdctl } from '../../support/etcdctl.ts'
+import { freePort } from '../../support/ports.ts'
+import { waitFor, waitForLog } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const keyOf = (token: string, rest: string): string => `/_etcd/registry/${token}/${rest}`
 

@@ -3,12 +3,12 @@
 //   QUORATE_SUBJECT=reference    tests the expectations with real etcd
 import t, { type Test } from 'tap'
 import { status } from '@grpc/grpc-js'
-import { SLOW_ELECTIONS, type Cluster, type ClusterMember } from '../../support/cluster.js'
-import type { CallFailure, CallOptions, Stream } from '../../support/grpc-client.js'
-import { Ledger } from '../../support/ledger.js'
-import type { LeaseGrantResponse, RangeResponse, StatusResponse, WatchResponse } from '../../support/messages.js'
-import { HANG_MS } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { SLOW_ELECTIONS, type Cluster, type ClusterMember } from '../../support/cluster.ts'
+import type { CallFailure, CallOptions, Stream } from '../../support/grpc-client.ts'
+import { Ledger } from '../../support/ledger.ts'
+import type { LeaseGrantResponse, RangeResponse, StatusResponse, WatchResponse } from '../../support/messages.ts'
+import { HANG_MS } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const SIZES = [
   { size: 1, tolerated: 0 },

@@ -2,13 +2,13 @@
 import { type RequestListener, createServer, request as plainRequest } from 'node:http'
 import { createServer as createSecureServer, request as secureRequest } from 'node:https'
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { matches } from '#support/match.js'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import { type Address, STEADY_LEADER, type ClusterMember, freeAddress } from '../../support/cluster.js'
-import { freePort } from '../../support/ports.js'
-import { HANG_MS, waitFor, waitForLog } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { seededRandom } from '#support/base.ts'
+import { matches } from '#support/match.ts'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.ts'
+import { type Address, STEADY_LEADER, type ClusterMember, freeAddress } from '../../support/cluster.ts'
+import { freePort } from '../../support/ports.ts'
+import { HANG_MS, waitFor, waitForLog } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const FLAGS = [...STEADY_LEADER, '--snapshot-count=10', '--snapshot-catchup-entries=2']
 const PATIENT = { timeoutMs: HANG_MS }

@@ -1,11 +1,11 @@
 // Locks and elections while the leader of the cluster is killed: holders keep them, waiting clients keep their order,
 // and a client that disconnects meanwhile leaves no key.
 import t from 'tap'
-import type { ClusterMember } from '../../support/cluster.js'
-import { CallFailure, type Stream } from '../../support/grpc-client.js'
-import type { KeyValue, RangeResponse } from '../../support/messages.js'
-import { HANG_MS, waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import type { ClusterMember } from '../../support/cluster.ts'
+import { CallFailure, type Stream } from '../../support/grpc-client.ts'
+import type { KeyValue, RangeResponse } from '../../support/messages.ts'
+import { HANG_MS, waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const bytes = (text: string): Buffer => Buffer.from(text, 'latin1')
 const LOCK = 'v3lockpb.Lock/Lock'

@@ -6,12 +6,12 @@ import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t from 'tap'
-import { SLOW_ELECTIONS, type ClusterMember } from '../../support/cluster.js'
-import type { RangeResponse } from '../../support/messages.js'
-import { repositoryRoot } from '../../support/repository.js'
-import { subjectKind } from '../../support/server.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { SLOW_ELECTIONS, type ClusterMember } from '../../support/cluster.ts'
+import type { RangeResponse } from '../../support/messages.ts'
+import { repositoryRoot } from '../../support/repository.ts'
+import { subjectKind } from '../../support/server.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 t.jobs = 2
 

@@ -1,14 +1,14 @@
 // A member whose listed peer URL is stale takes part over the links that it dials.
 // test/sim/moves.test.ts has the scenarios without TLS, in which members update the list.
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import { type ClusterMember, STEADY_LEADER } from '../../support/cluster.js'
-import type { RangeResponse } from '../../support/messages.js'
-import { freePort } from '../../support/ports.js'
-import { startSecureCluster } from '../../support/secure-cluster.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { matches } from '#support/match.ts'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.ts'
+import { type ClusterMember, STEADY_LEADER } from '../../support/cluster.ts'
+import type { RangeResponse } from '../../support/messages.ts'
+import { freePort } from '../../support/ports.ts'
+import { startSecureCluster } from '../../support/secure-cluster.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 type Three = [ClusterMember, ClusterMember, ClusterMember]
 

@@ -1,9 +1,9 @@
 // The first moments of a new cluster: a member that reports to be ready responds, whatever the other members do.
 import { type Socket, createServer } from 'node:net'
 import t from 'tap'
-import { matches } from '#support/match.js'
-import type { ClusterMember } from '../../support/cluster.js'
-import { Workbench } from '../../support/workbench.js'
+import { matches } from '#support/match.ts'
+import type { ClusterMember } from '../../support/cluster.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const KEY = { key: Buffer.from('k') }
 const CALLS: readonly (readonly [string, object])[] = [

@@ -1,13 +1,13 @@
 // A simulated operator: runs etcdctl commands and raw calls on chosen members and records the results.
 import { status } from '@grpc/grpc-js'
-import { inOrder, normalise } from '../../compat/conformance/normalise.js'
-import type { Observation } from '../../compat/conformance/observation.js'
-import { splitWords } from '../../compat/conformance/step.js'
-import type { Cluster, ClusterMember } from '../../support/cluster.js'
-import type { Exit } from '../../support/child.js'
-import { etcdctl, EtcdctlSession, type CommandResult, type EtcdctlVersion } from '../../support/etcdctl.js'
-import { CallFailure, type CallOptions, type Outcome } from '../../support/grpc-client.js'
-import { HANG_MS, delay } from '../../support/wait.js'
+import { inOrder, normalise } from '../../compat/conformance/normalise.ts'
+import type { Observation } from '../../compat/conformance/observation.ts'
+import { splitWords } from '../../compat/conformance/step.ts'
+import type { Cluster, ClusterMember } from '../../support/cluster.ts'
+import type { Exit } from '../../support/child.ts'
+import { etcdctl, EtcdctlSession, type CommandResult, type EtcdctlVersion } from '../../support/etcdctl.ts'
+import { CallFailure, type CallOptions, type Outcome } from '../../support/grpc-client.ts'
+import { HANG_MS, delay } from '../../support/wait.ts'
 
 export interface Recorded {
   readonly title: string

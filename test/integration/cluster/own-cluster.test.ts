@@ -4,11 +4,11 @@
 import { mkdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { matches } from '#support/match.js'
-import type { Cluster, ClusterMember } from '../../support/cluster.js'
-import type { MemberListResponse, RangeResponse } from '../../support/messages.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { matches } from '#support/match.ts'
+import type { Cluster, ClusterMember } from '../../support/cluster.ts'
+import type { MemberListResponse, RangeResponse } from '../../support/messages.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 // The tests mostly wait for the members' own timers.
 t.jobs = 3

@@ -7,12 +7,12 @@
 // Needs: etcd, etcdctl
 import t from 'tap'
 import { status } from '@grpc/grpc-js'
-import { SLOW_ELECTIONS, type Cluster } from '../../support/cluster.js'
-import type { CallFailure, Stream } from '../../support/grpc-client.js'
-import type { LeaseGrantResponse } from '../../support/messages.js'
-import { HANG_MS, waitFor } from '../../support/wait.js'
-import { type RawCallOptions, type Operator } from './operator.js'
-import { compareScenario, tellAllowed } from './scenario.js'
+import { SLOW_ELECTIONS, type Cluster } from '../../support/cluster.ts'
+import type { CallFailure, Stream } from '../../support/grpc-client.ts'
+import type { LeaseGrantResponse } from '../../support/messages.ts'
+import { HANG_MS, waitFor } from '../../support/wait.ts'
+import { type RawCallOptions, type Operator } from './operator.ts'
+import { compareScenario, tellAllowed } from './scenario.ts'
 
 const UNHEALTHY = /unhealthy cluster/
 const KEY = { key: Buffer.from('some') }

@@ -1,15 +1,15 @@
 // Read replicas as processes, through real etcdctl: beside members of this build and of etcd.
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { containing, matches } from '#support/match.js'
-import { example } from '../../docs/examples.js'
-import type { ClusterMember } from '../../support/cluster.js'
-import { EtcdctlSession, etcdctl } from '../../support/etcdctl.js'
-import type { MemberListResponse } from '../../support/messages.js'
-import { missingReference } from '../../support/reference-etcd.js'
-import { missing, repositoryRoot } from '../../support/repository.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { containing, matches } from '#support/match.ts'
+import { example } from '../../docs/examples.ts'
+import type { ClusterMember } from '../../support/cluster.ts'
+import { EtcdctlSession, etcdctl } from '../../support/etcdctl.ts'
+import type { MemberListResponse } from '../../support/messages.ts'
+import { missingReference } from '../../support/reference-etcd.ts'
+import { missing, repositoryRoot } from '../../support/repository.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 t.setTimeout(0)
 

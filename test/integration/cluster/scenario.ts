@@ -1,11 +1,11 @@
 // Runs one scenario on real etcd 3.5, then on the subject, with the same ports, so that all ids are equal: the recorded
 // results must be equal too.
-import { allowedDifferences, translate } from '../../compat/conformance/allowed-differences.js'
-import { freeAddress, type Address, type Cluster } from '../../support/cluster.js'
-import type { EtcdctlVersion } from '../../support/etcdctl.js'
-import { subjectKind, type ServerKind } from '../../support/server.js'
-import { Workbench } from '../../support/workbench.js'
-import { Operator, type Recorded } from './operator.js'
+import { allowedDifferences, translate } from '../../compat/conformance/allowed-differences.ts'
+import { freeAddress, type Address, type Cluster } from '../../support/cluster.ts'
+import type { EtcdctlVersion } from '../../support/etcdctl.ts'
+import { subjectKind, type ServerKind } from '../../support/server.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { Operator, type Recorded } from './operator.ts'
 
 /** The part of a tap test that is needed here. */
 interface Test {

@@ -6,12 +6,12 @@
 // Runs: long
 // Needs: etcd, etcdctl
 import t from 'tap'
-import { SLOW_ELECTIONS, type Cluster } from '../../support/cluster.js'
-import type { EtcdctlVersion } from '../../support/etcdctl.js'
-import { missing } from '../../support/repository.js'
-import { HANG_MS } from '../../support/wait.js'
-import type { Operator } from './operator.js'
-import { compareScenario, tellAllowed, type Spare } from './scenario.js'
+import { SLOW_ELECTIONS, type Cluster } from '../../support/cluster.ts'
+import type { EtcdctlVersion } from '../../support/etcdctl.ts'
+import { missing } from '../../support/repository.ts'
+import { HANG_MS } from '../../support/wait.ts'
+import type { Operator } from './operator.ts'
+import { compareScenario, tellAllowed, type Spare } from './scenario.ts'
 
 const CLIENTS: readonly EtcdctlVersion[] = ['3.5', '3.4']
 const ALL = 'm1,m2,m3'

@@ -1,11 +1,11 @@
 // Members whose name server does not respond for some domain. Everything runs in a separate network namespace.
 import { join } from 'node:path'
 import t from 'tap'
-import type { Child } from '../../support/child.js'
-import { OwnNetwork, missingOwnNetwork } from '../../support/own-network.js'
-import { READY_LINE, serverCommand } from '../../support/server.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import type { Child } from '../../support/child.ts'
+import { OwnNetwork, missingOwnNetwork } from '../../support/own-network.ts'
+import { READY_LINE, serverCommand } from '../../support/server.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const HOSTS = { 'm0.quorate.test': '127.0.0.10', 'm1.quorate.test': '127.0.0.11' }
 const RESOLVER = 'search silent.test\noptions ndots:5 timeout:3\n'

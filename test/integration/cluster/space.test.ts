@@ -1,11 +1,11 @@
 // Members that were filled up to their quota, and compacted: with --quorate-auto-disarm they take writes again by
 // themselves.
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { STEADY_LEADER } from '../../support/cluster.js'
-import type { GrpcClient } from '../../support/grpc-client.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { matches } from '#support/match.ts'
+import { STEADY_LEADER } from '../../support/cluster.ts'
+import type { GrpcClient } from '../../support/grpc-client.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const QUOTA_BYTES = 4 * 1024 * 1024
 const VALUE_BYTES = 100_000

@@ -5,10 +5,10 @@
 //
 // Needs: etcd, etcdctl
 import t from 'tap'
-import type { ClusterMember, StartFlags } from '../../support/cluster.js'
-import { waitForLog } from '../../support/wait.js'
-import type { Operator } from './operator.js'
-import { compareScenario, tellAllowed } from './scenario.js'
+import type { ClusterMember, StartFlags } from '../../support/cluster.ts'
+import { waitForLog } from '../../support/wait.ts'
+import type { Operator } from './operator.ts'
+import { compareScenario, tellAllowed } from './scenario.ts'
 
 const UNHEALTHY = /unhealthy cluster/
 const MISMATCH = 'cluster ID mismatch'

@@ -1,10 +1,10 @@
 // Clusters with TLS between members: with a common CA and allowed names, and with self-signed certificates.
 import t from 'tap'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import type { ClusterMember } from '../../support/cluster.js'
-import type { RangeResponse } from '../../support/messages.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.ts'
+import type { ClusterMember } from '../../support/cluster.ts'
+import type { RangeResponse } from '../../support/messages.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const value = Buffer.from('v')
 

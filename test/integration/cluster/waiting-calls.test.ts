@@ -1,10 +1,10 @@
 // JSON calls at a member that serves health checks, but is not ready.
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
-import { matches } from '#support/match.js'
-import type { ClusterMember } from '../../support/cluster.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { matches } from '#support/match.ts'
+import type { ClusterMember } from '../../support/cluster.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const key = btoa('k')
 const post = ({ clientUrl }: ClusterMember, path: string, body: object): Promise<Response> =>

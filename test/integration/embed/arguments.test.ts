@@ -2,9 +2,9 @@
 // habit. A value that the argument can mean is accepted. Any other gives a clear error before it is sent.
 import { inspect } from 'node:util'
 import t from 'tap'
-import { seededRandom, seedsToRun } from '#support/base.js'
-import { matches, rejects } from '#support/match.js'
-import { type EtcdClient, EtcdError, connect, startEtcd } from '#src/index.js'
+import { seededRandom, seedsToRun } from '#support/base.ts'
+import { matches, rejects } from '#support/match.ts'
+import { type EtcdClient, EtcdError, connect, startEtcd } from '#src/index.ts'
 
 const [BYTES, NAMED, ONE] = [Buffer.from('text'), { toString: () => 'text' }, ['text']]
 const NOTHING = (): undefined => undefined

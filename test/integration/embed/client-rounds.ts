@@ -3,12 +3,12 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { writeHeapSnapshot } from 'node:v8'
-import { connectWith } from '#src/client/index.js'
-import { nodeFileSystem, stayAwake, systemClock, systemRandom } from '#src/host/index.js'
-import { type EtcdClient, EtcdError, type Lease } from '#src/index.js'
-import { delay, waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { relayTo } from './relay.js'
+import { connectWith } from '#src/client/index.ts'
+import { nodeFileSystem, stayAwake, systemClock, systemRandom } from '#src/host/index.ts'
+import { type EtcdClient, EtcdError, type Lease } from '#src/index.ts'
+import { delay, waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { relayTo } from './relay.ts'
 
 /** How often each kind is opened in one pass. */
 const ROUNDS = Number(process.env.ROUNDS ?? 25)

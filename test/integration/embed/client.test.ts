@@ -1,13 +1,13 @@
 // The client behaves the same with real etcd, with quorate in this process, and with quorate by URL: one suite, three
 // subjects, each with three members.
 import t from 'tap'
-import type { WatchEvent } from '#src/index.js'
-import { matches, rejects } from '#support/match.js'
-import { waitFor } from '../../support/wait.js'
-import { everyday } from './everyday.js'
-import { leading } from './leading.js'
-import { sharedState } from './shared-state.js'
-import { SUBJECTS, eventsOf, repeated, revokeBehindItsBack } from './subjects.js'
+import type { WatchEvent } from '#src/index.ts'
+import { matches, rejects } from '#support/match.ts'
+import { waitFor } from '../../support/wait.ts'
+import { everyday } from './everyday.ts'
+import { leading } from './leading.ts'
+import { sharedState } from './shared-state.ts'
+import { SUBJECTS, eventsOf, repeated, revokeBehindItsBack } from './subjects.ts'
 
 t.jobs = SUBJECTS.length
 for (const [name, open, skip] of SUBJECTS) {

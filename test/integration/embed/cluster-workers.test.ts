@@ -2,8 +2,8 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { Workbench } from '../../support/workbench.js'
+import { matches } from '#support/match.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 /** The second worker starts while the first one serves, and also asks for that one's port. */
 const PROGRAM = `
@@ -15,7 +15,7 @@ if (cluster.isPrimary) {
   console.log(JSON.stringify([first, second]))
   for (const worker of Object.values(cluster.workers)) worker.kill()
 } else {
-  const { connect, startCluster, startEtcd } = await import(${JSON.stringify(import.meta.resolve('#src/index.js'))})
+  const { connect, startCluster, startEtcd } = await import(${JSON.stringify(import.meta.resolve('#src/index.ts'))})
   const { TAKEN } = process.env
   const endpoints = [(await startEtcd()).endpoint, ...(await startCluster(1)).endpoints]
   const clients = await Promise.all(endpoints.map((endpoint) => connect({ endpoints: endpoint })))

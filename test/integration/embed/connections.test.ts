@@ -12,12 +12,12 @@ import {
   startEtcd,
   testEtcd,
   testNamespace,
-} from '#src/index.js'
-import { matches, rejects } from '#support/match.js'
-import { freePort } from '../../support/ports.js'
-import { waitFor } from '../../support/wait.js'
-import { relayTo } from './relay.js'
-import { repeated } from './subjects.js'
+} from '#src/index.ts'
+import { matches, rejects } from '#support/match.ts'
+import { freePort } from '../../support/ports.ts'
+import { waitFor } from '../../support/wait.ts'
+import { relayTo } from './relay.ts'
+import { repeated } from './subjects.ts'
 
 t.test('reports connections and failed attempts', async (t) => {
   const etcd = await startEtcd()

@@ -6,11 +6,11 @@ import { existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t, { type Test } from 'tap'
-import { startEtcd } from '#src/index.js'
-import { example, examplesOf } from '../../docs/examples.js'
-import { cleanEnvironment } from '../../support/child.js'
-import { repositoryRoot } from '../../support/repository.js'
-import { Workbench } from '../../support/workbench.js'
+import { startEtcd } from '#src/index.ts'
+import { example, examplesOf } from '../../docs/examples.ts'
+import { cleanEnvironment } from '../../support/child.ts'
+import { repositoryRoot } from '../../support/repository.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const run = promisify(execFile)
 const TIMEOUT_MS = 5 * 60_000

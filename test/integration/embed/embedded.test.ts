@@ -11,11 +11,11 @@ import {
   connect,
   startCluster,
   startEtcd,
-} from '#src/index.js'
-import { matches, rejects } from '#support/match.js'
-import { freePort } from '../../support/ports.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+} from '#src/index.ts'
+import { matches, rejects } from '#support/match.ts'
+import { freePort } from '../../support/ports.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 t.test('one member in memory serves, loses its data, and leaves nothing open', async (t) => {
   const etcd = await startEtcd()

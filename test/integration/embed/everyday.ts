@@ -1,9 +1,9 @@
 // Everyday uses of the client besides pairs, watches and locks.
 import type { Test } from 'tap'
-import type { EtcdClient, KeyValue } from '#src/index.js'
-import { matches, rejects } from '#support/match.js'
-import { waitFor } from '../../support/wait.js'
-import { type Subject, eventsOf, revokeBehindItsBack } from './subjects.js'
+import type { EtcdClient, KeyValue } from '#src/index.ts'
+import { matches, rejects } from '#support/match.ts'
+import { waitFor } from '../../support/wait.ts'
+import { type Subject, eventsOf, revokeBehindItsBack } from './subjects.ts'
 
 /** Adds its tests to `t`. */
 export const everyday = (t: Test, subject: Subject): void => {

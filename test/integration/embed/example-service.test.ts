@@ -4,11 +4,11 @@ import { cpSync, mkdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t from 'tap'
-import { cleanEnvironment } from '../../support/child.js'
-import { freePortPair, isListening } from '../../support/ports.js'
-import { repositoryRoot } from '../../support/repository.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { cleanEnvironment } from '../../support/child.ts'
+import { freePortPair, isListening } from '../../support/ports.ts'
+import { repositoryRoot } from '../../support/repository.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const TIMEOUT_MS = 60_000
 

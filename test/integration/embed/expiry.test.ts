@@ -1,8 +1,8 @@
 // `clock.advance` waits for the revocations that it has made due, if they can happen.
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import t from 'tap'
-import { startCluster, startEtcd } from '#src/index.js'
-import { Workbench } from '../../support/workbench.js'
+import { startCluster, startEtcd } from '#src/index.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 t.test('the keys of expired leases are gone, and the others stay', async (t) => {
   const workbench = new Workbench(t)

@@ -3,9 +3,9 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import t from 'tap'
-import { repositoryRoot } from '../../support/repository.js'
-import { HANG_MS, within } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { repositoryRoot } from '../../support/repository.ts'
+import { HANG_MS, within } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const LIBRARY = pathToFileURL(join(repositoryRoot, 'bundle/index.js')).href
 

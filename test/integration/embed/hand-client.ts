@@ -1,8 +1,8 @@
 // Clients whose time the test moves, so that none of their timeouts depends on the speed of the machine.
-import { connectWith } from '#src/client/index.js'
-import type { HandClock } from '#support/env.js'
-import { nodeFileSystem, stayAwake, systemClock, systemRandom } from '#src/host/index.js'
-import type { ConnectOptions, EtcdClient } from '#src/index.js'
+import { connectWith } from '#src/client/index.ts'
+import type { HandClock } from '#support/env.ts'
+import { nodeFileSystem, stayAwake, systemClock, systemRandom } from '#src/host/index.ts'
+import type { ConnectOptions, EtcdClient } from '#src/index.ts'
 
 const HOUR_MS = 3_600_000
 

@@ -1,9 +1,9 @@
 // `lead`: when its work runs, when it runs again, and what a closing client does with it.
 import type { Test } from 'tap'
-import { EtcdError, type LeadOptions, type Leadership } from '#src/index.js'
-import { rejects } from '#support/match.js'
-import { waitFor } from '../../support/wait.js'
-import type { Subject } from './subjects.js'
+import { EtcdError, type LeadOptions, type Leadership } from '#src/index.ts'
+import { rejects } from '#support/match.ts'
+import { waitFor } from '../../support/wait.ts'
+import type { Subject } from './subjects.ts'
 
 /** No stall of the machine ends a leadership. */
 const ttl = 600

@@ -4,7 +4,7 @@
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import t from 'tap'
-import { cleanEnvironment } from '../../support/child.js'
+import { cleanEnvironment } from '../../support/child.ts'
 
 /** Each server held a value of 100 kB, so that a single leaked one shows in the average of ten. */
 const ROUND_BYTES_MAX = 10_000
@@ -22,7 +22,7 @@ interface Left {
 }
 
 t.test('130 servers with open watches, locks and leases leak nothing, and the process exits by itself', async (t) => {
-  const program = join(import.meta.dirname, 'rounds.js')
+  const program = join(import.meta.dirname, 'rounds.ts')
   const run = spawnSync(process.execPath, ['--expose-gc', program], {
     encoding: 'utf8',
     env: cleanEnvironment(),
@@ -37,7 +37,7 @@ t.test('130 servers with open watches, locks and leases leak nothing, and the pr
 
 // ROUNDS=1000 is the long run.
 t.test('a client that opens and closes every kind of resource leaks nothing, even when its server dies', async (t) => {
-  const program = join(import.meta.dirname, 'client-rounds.js')
+  const program = join(import.meta.dirname, 'client-rounds.ts')
   // Compiled code comes and goes.
   const flags = ['--expose-gc', '--no-opt', '--no-maglev', '--no-sparkplug', '--no-flush-bytecode']
   const env = { ...cleanEnvironment(), ...(process.env.ROUNDS !== undefined && { ROUNDS: process.env.ROUNDS }) }

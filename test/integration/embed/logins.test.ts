@@ -2,14 +2,14 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { HandClock } from '#support/env.js'
-import { matches, rejects } from '#support/match.js'
-import { type ConnectOptions, type EtcdClient, connect } from '#src/index.js'
-import { missingReference } from '../../support/reference-etcd.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { connectOn } from './hand-client.js'
-import { relayTo } from './relay.js'
+import { HandClock } from '#support/env.ts'
+import { matches, rejects } from '#support/match.ts'
+import { type ConnectOptions, type EtcdClient, connect } from '#src/index.ts'
+import { missingReference } from '../../support/reference-etcd.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { connectOn } from './hand-client.ts'
+import { relayTo } from './relay.ts'
 
 const timeoutMs = 30_000
 const SERVERS = [

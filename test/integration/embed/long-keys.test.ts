@@ -1,7 +1,7 @@
 // V8 hashes long strings by their length, so a Map or Set of them takes quadratic time (src/base/text-map.ts).
 import t from 'tap'
-import { connect, startEtcd } from '#src/index.js'
-import { Workbench } from '../../support/workbench.js'
+import { connect, startEtcd } from '#src/index.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 t.test('no long key of a client becomes the key of a Map or Set', async (t) => {
   const workbench = new Workbench(t)

@@ -1,8 +1,8 @@
 // One client holds many locks and watches at a server that allows few streams.
 import type { Test } from 'tap'
-import { connect, startEtcd } from '#src/index.js'
-import { HANG_MS } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { connect, startEtcd } from '#src/index.ts'
+import { HANG_MS } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const CALLERS = 5
 

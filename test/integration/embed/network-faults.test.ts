@@ -10,14 +10,14 @@ import {
 } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import t from 'tap'
-import { HandClock } from '#support/env.js'
-import { matches, rejects } from '#support/match.js'
-import { type ClientEvent, type ConnectOptions, type Etcd, type EtcdClient, connect, startEtcd } from '#src/index.js'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import { HANG_MS, waitFor, within } from '../../support/wait.js'
-import { connectOn } from './hand-client.js'
-import { type Relay, relayTo } from './relay.js'
-import { eventsOf } from './subjects.js'
+import { HandClock } from '#support/env.ts'
+import { matches, rejects } from '#support/match.ts'
+import { type ClientEvent, type ConnectOptions, type Etcd, type EtcdClient, connect, startEtcd } from '#src/index.ts'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.ts'
+import { HANG_MS, waitFor, within } from '../../support/wait.ts'
+import { connectOn } from './hand-client.ts'
+import { type Relay, relayTo } from './relay.ts'
+import { eventsOf } from './subjects.ts'
 
 type End = (stream: ServerHttp2Stream, status: (code: number) => void) => void
 

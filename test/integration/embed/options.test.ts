@@ -1,8 +1,8 @@
 // Every call refuses options that would select other data, and values that would silently mean something else, by the
 // name of the option. Only writes refuse the options of other calls, and all unknown ones.
 import t from 'tap'
-import { type Condition, type Operation, connect, startEtcd } from '#src/index.js'
-import { matches, rejects } from '#support/match.js'
+import { type Condition, type Operation, connect, startEtcd } from '#src/index.ts'
+import { matches, rejects } from '#support/match.ts'
 
 t.test('options', async (t) => {
   const etcd = await startEtcd()

@@ -1,7 +1,7 @@
 // Forwards connections to a server, and can cut them.
 import { type AddressInfo, type Socket, connect, createServer } from 'node:net'
 import { Transform } from 'node:stream'
-import { freePort } from '../../support/ports.js'
+import { freePort } from '../../support/ports.ts'
 
 export interface Relay {
   readonly endpoint: string

@@ -1,6 +1,6 @@
 // Run by leaks.test.ts in a separate process: starts and closes servers, and prints what they leave behind.
-import { startCluster, startEtcd } from '#src/index.js'
-import { delay } from '../../support/wait.js'
+import { startCluster, startEtcd } from '#src/index.ts'
+import { delay } from '../../support/wait.ts'
 
 const WARM = 30
 const ROUNDS = 100

@@ -2,9 +2,9 @@
 import { existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { repositoryRoot } from '../../support/repository.js'
-import { Workbench } from '../../support/workbench.js'
+import { matches } from '#support/match.ts'
+import { repositoryRoot } from '../../support/repository.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const RUNNERS = join(repositoryRoot, '.reference/test-runners/node_modules')
 const skip = !existsSync(join(RUNNERS, 'quorate')) && 'jest is missing (scripts/install/test-runners.sh gets it)'

@@ -1,10 +1,10 @@
 // Uses of the client for state that many processes share: transactions of several steps, maps that stay current, one
 // lease for many locks, and parts of the store.
 import type { Test } from 'tap'
-import { type LiveMap, type WatchEvent, EtcdError } from '#src/index.js'
-import { matches, rejects } from '#support/match.js'
-import { waitFor } from '../../support/wait.js'
-import { type Subject, eventsOf, repeated } from './subjects.js'
+import { type LiveMap, type WatchEvent, EtcdError } from '#src/index.ts'
+import { matches, rejects } from '#support/match.ts'
+import { waitFor } from '../../support/wait.ts'
+import { type Subject, eventsOf, repeated } from './subjects.ts'
 
 const valuesIn = (map: LiveMap): Record<string, string> =>
   Object.fromEntries([...map].map(([key, { value }]) => [key, value]))

@@ -1,9 +1,9 @@
 // A client whose connections run out of stream IDs, as they do after 2^30 calls.
 import http2 from 'node:http2'
 import t from 'tap'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { Operator } from '../inspect/support.js'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { Operator } from '../inspect/support.ts'
 
 const workbench = new Workbench(t)
 const server = await workbench.start('quorate')

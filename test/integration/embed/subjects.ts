@@ -1,6 +1,6 @@
 // Servers for the tests of the client: quorate in this process and by URL, and real etcd. Each is a cluster of three.
-import '#support/poison.js'
-import { LinkedClient } from '#src/client/index.js'
+import '#support/poison.ts'
+import { LinkedClient } from '#src/client/index.ts'
 import {
   type ConnectOptions,
   type EtcdClient,
@@ -9,11 +9,11 @@ import {
   type WatchEvent,
   connect,
   startCluster,
-} from '#src/index.js'
-import { etcdserverpb } from '#src/proto/index.js'
-import { missingReference } from '../../support/reference-etcd.js'
-import { Workbench } from '../../support/workbench.js'
-import { relayTo } from './relay.js'
+} from '#src/index.ts'
+import { etcdserverpb } from '#src/proto/index.ts'
+import { missingReference } from '../../support/reference-etcd.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { relayTo } from './relay.ts'
 
 export interface Subject {
   readonly client: EtcdClient

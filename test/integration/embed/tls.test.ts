@@ -1,10 +1,10 @@
 // Certificates of the client: renewed files, servers named by an address, and unusable CAs.
 import { copyFileSync, writeFileSync } from 'node:fs'
 import t from 'tap'
-import { connect, startEtcd } from '#src/index.js'
-import { rejects } from '#support/match.js'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import { relayTo } from './relay.js'
+import { connect, startEtcd } from '#src/index.ts'
+import { rejects } from '#support/match.ts'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.ts'
+import { relayTo } from './relay.ts'
 
 t.test('TLS', { skip: missingOpenssl }, async (t) => {
   const lab = new CertificateLab()

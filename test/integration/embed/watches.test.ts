@@ -1,15 +1,15 @@
 // A watch behaves as if it had the stream to itself, against real servers and proxies. The clients' clocks stand still
 // unless a test says otherwise, so that no wait ends by a timeout.
 import t, { type Test } from 'tap'
-import { HandClock } from '#support/env.js'
-import type { ClientWatch } from '#src/client/operations/watch.js'
-import { type EtcdClient, type Watch, connect } from '#src/index.js'
-import { missingReference } from '../../support/reference-etcd.js'
-import { HANG_MS, delay, waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { startProxy } from '../proxy/support.js'
-import { connectOn } from './hand-client.js'
-import { eventsOf } from './subjects.js'
+import { HandClock } from '#support/env.ts'
+import type { ClientWatch } from '#src/client/operations/watch.ts'
+import { type EtcdClient, type Watch, connect } from '#src/index.ts'
+import { missingReference } from '../../support/reference-etcd.ts'
+import { HANG_MS, delay, waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { startProxy } from '../proxy/support.ts'
+import { connectOn } from './hand-client.ts'
+import { eventsOf } from './subjects.ts'
 
 const MEGABYTE = 'x'.repeat(1_000_000)
 

@@ -2,8 +2,8 @@
 import { readdirSync, rmdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { startCluster, startEtcd } from '#src/index.js'
-import { Workbench } from '../../support/workbench.js'
+import { startCluster, startEtcd } from '#src/index.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const home = process.cwd()
 

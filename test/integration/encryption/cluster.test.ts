@@ -2,12 +2,12 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { matches, rejects } from '#support/match.js'
-import { waitForLog } from '../../support/wait.js'
-import { type ClusterMember, STEADY_LEADER } from '../../support/cluster.js'
-import { missing } from '../../support/repository.js'
-import { Workbench } from '../../support/workbench.js'
-import { filesIn, keysFlag, plainFiles, stampOf, addSecretUsers, secretLedger } from './secrets.js'
+import { matches, rejects } from '#support/match.ts'
+import { waitForLog } from '../../support/wait.ts'
+import { type ClusterMember, STEADY_LEADER } from '../../support/cluster.ts'
+import { missing } from '../../support/repository.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { filesIn, keysFlag, plainFiles, stampOf, addSecretUsers, secretLedger } from './secrets.ts'
 
 const flags = ['--snapshot-count=50', '--snapshot-catchup-entries=10']
 

@@ -3,13 +3,13 @@
 import { existsSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { cleanEnvironment } from '../../support/child.js'
-import { PROGRAM } from '../../support/program.js'
-import { frequentCommand, quorateCommand } from '../../support/quorate-command.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { keysFlag, plainFiles } from './secrets.js'
+import { matches } from '#support/match.ts'
+import { cleanEnvironment } from '../../support/child.ts'
+import { PROGRAM } from '../../support/program.ts'
+import { frequentCommand, quorateCommand } from '../../support/quorate-command.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { keysFlag, plainFiles } from './secrets.ts'
 
 const workbench = new Workbench(t)
 const member = (await workbench.startCluster({ size: 1 })).members[0]!

@@ -2,10 +2,10 @@
 import { createHash } from 'node:crypto'
 import { readFileSync, readdirSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { seededRandom } from '#support/base.js'
-import { keyFileText, testKey } from '#support/storage/encryption.js'
-import type { ClusterMember } from '../../support/cluster.js'
-import { Ledger } from '../../support/ledger.js'
+import { seededRandom } from '#support/base.ts'
+import { keyFileText, testKey } from '#support/storage/encryption.ts'
+import type { ClusterMember } from '../../support/cluster.ts'
+import { Ledger } from '../../support/ledger.ts'
 
 const random = seededRandom()
 

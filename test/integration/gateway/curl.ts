@@ -1,7 +1,7 @@
 // Makes calls with one curl process, one after the other, like a script.
-import type { Workbench } from '../../support/workbench.js'
-import { within } from '../../support/wait.js'
-import type { GatewayCall } from './calls.js'
+import type { Workbench } from '../../support/workbench.ts'
+import { within } from '../../support/wait.ts'
+import type { GatewayCall } from './calls.ts'
 
 export interface CurlResponse {
   readonly status: number

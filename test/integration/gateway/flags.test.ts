@@ -3,10 +3,10 @@ import { request } from 'node:http'
 import { request as secureRequest } from 'node:https'
 import t from 'tap'
 import { WebSocket } from 'ws'
-import { matches, rejects } from '#support/match.js'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import { freePort } from '../../support/ports.js'
-import { Workbench } from '../../support/workbench.js'
+import { matches, rejects } from '#support/match.ts'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.ts'
+import { freePort } from '../../support/ports.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 interface HttpResult {
   readonly status: number

@@ -2,16 +2,16 @@
 // same streams. One server of each kind for all tests.
 import { createHash } from 'node:crypto'
 import t, { type Test } from 'tap'
-import { matches } from '#support/match.js'
-import { missingReference } from '../../support/reference-etcd.js'
-import { missing } from '../../support/repository.js'
-import { subjectKind } from '../../support/server.js'
-import { Workbench } from '../../support/workbench.js'
-import { ACCOUNTS, CALLS, CHECKED, type GatewayCall, LOGINS, base64 } from './calls.js'
-import { type CurlResponse, curl } from './curl.js'
-import { as37 } from './known-deltas.js'
-import { type Side, startSides } from './sides.js'
-import { type OpenStream, openByCurl, openWebsocket } from './streams.js'
+import { matches } from '#support/match.ts'
+import { missingReference } from '../../support/reference-etcd.ts'
+import { missing } from '../../support/repository.ts'
+import { subjectKind } from '../../support/server.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { ACCOUNTS, CALLS, CHECKED, type GatewayCall, LOGINS, base64 } from './calls.ts'
+import { type CurlResponse, curl } from './curl.ts'
+import { as37 } from './known-deltas.ts'
+import { type Side, startSides } from './sides.ts'
+import { type OpenStream, openByCurl, openWebsocket } from './streams.ts'
 
 const skip = missing('curl', 'openssl') || missingReference('3.5')
 

@@ -1,7 +1,7 @@
 // All known differences between the gateways of 3.7 and 3.5.30. Each rule converts the reference's response to that of
 // 3.7.
-import type { GatewayCall } from './calls.js'
-import type { CurlResponse } from './curl.js'
+import type { GatewayCall } from './calls.ts'
+import type { CurlResponse } from './curl.ts'
 
 interface Delta {
   readonly why: string

@@ -1,9 +1,9 @@
 // Starts real etcd and quorate, each with a plain and a TLS address.
-import { CertificateLab } from '#support/net/tls/certificates.js'
-import { freePort } from '../../support/ports.js'
-import { type ServerKind, subjectKind } from '../../support/server.js'
-import type { Workbench } from '../../support/workbench.js'
-import type { CurlTarget } from './curl.js'
+import { CertificateLab } from '#support/net/tls/certificates.ts'
+import { freePort } from '../../support/ports.ts'
+import { type ServerKind, subjectKind } from '../../support/server.ts'
+import type { Workbench } from '../../support/workbench.ts'
+import type { CurlTarget } from './curl.ts'
 
 export interface Side {
   readonly clear: CurlTarget

@@ -1,7 +1,7 @@
 // Reads streams of the gateway: lines of a curl that stays connected, texts of a websocket.
 import { WebSocket } from 'ws'
-import { waitFor } from '../../support/wait.js'
-import type { Workbench } from '../../support/workbench.js'
+import { waitFor } from '../../support/wait.ts'
+import type { Workbench } from '../../support/workbench.ts'
 
 export interface OpenStream {
   /** Returns the first `count` messages, once they have arrived. */

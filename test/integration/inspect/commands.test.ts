@@ -1,12 +1,12 @@
 // get, put, del, watch, history and top, as a user runs them.
 import { join } from 'node:path'
 import t from 'tap'
-import { containing, matches } from '#support/match.js'
-import { cleanEnvironment } from '../../support/child.js'
-import { findTool, missing } from '../../support/repository.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { Operator } from './support.js'
+import { containing, matches } from '#support/match.ts'
+import { cleanEnvironment } from '../../support/child.ts'
+import { findTool, missing } from '../../support/repository.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { Operator } from './support.ts'
 
 const PATIENT = { timeoutMs: 60_000 }
 const HOSTILE = '\x1b]0;x\x07\x1b[2J\u202e\r'

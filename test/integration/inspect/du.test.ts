@@ -2,13 +2,13 @@
 import { truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { containing, matches } from '#support/match.js'
-import type { EtcdClient } from '#src/connect.js'
-import { freePort } from '../../support/ports.js'
-import { missing } from '../../support/repository.js'
-import { Workbench } from '../../support/workbench.js'
-import { AUTH_FLAGS, type Du, Operator, type UsageRow, enableUsers, fill } from './support.js'
+import { seededRandom } from '#support/base.ts'
+import { containing, matches } from '#support/match.ts'
+import type { EtcdClient } from '#src/connect.ts'
+import { freePort } from '../../support/ports.ts'
+import { missing } from '../../support/repository.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { AUTH_FLAGS, type Du, Operator, type UsageRow, enableUsers, fill } from './support.ts'
 
 /** Writes the same history to any server. */
 async function writeHistory(client: EtcdClient): Promise<void> {

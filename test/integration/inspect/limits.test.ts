@@ -2,11 +2,11 @@
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { matches, rejects } from '#support/match.js'
-import type { ClusterMember } from '../../support/cluster.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { AUTH_FLAGS, Operator, enableUsers, fill } from './support.js'
+import { matches, rejects } from '#support/match.ts'
+import type { ClusterMember } from '../../support/cluster.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { AUTH_FLAGS, Operator, enableUsers, fill } from './support.ts'
 
 const REFUSED = { code: 'RESOURCE_EXHAUSTED', message: /limit "tenant" exceeded/ }
 

@@ -2,12 +2,12 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import type { ClusterActivity } from '#src/tools/cli/keys/top-merge.js'
-import { containing, matches } from '#support/match.js'
-import { STEADY_LEADER, type ClusterMember } from '../../support/cluster.js'
-import { delay, waitFor, waitForLog } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { AUTH_FLAGS, type Du, Operator, enableUsers, fill } from './support.js'
+import type { ClusterActivity } from '#src/tools/cli/keys/top-merge.ts'
+import { containing, matches } from '#support/match.ts'
+import { STEADY_LEADER, type ClusterMember } from '../../support/cluster.ts'
+import { delay, waitFor, waitForLog } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { AUTH_FLAGS, type Du, Operator, enableUsers, fill } from './support.ts'
 
 const PATIENT = { intervalMs: 200 }
 const PODS = 300

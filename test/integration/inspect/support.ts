@@ -1,12 +1,12 @@
 // Helpers for the tests of du, top, history, undelete, limits and the key browser.
 import { join } from 'node:path'
-import { type ConnectOptions, type EtcdClient, connect } from '#src/connect.js'
-import { type Child, cleanEnvironment } from '../../support/child.js'
-import type { CommandResult } from '../../support/etcdctl.js'
-import { frequentCommand, quorateCommand } from '../../support/quorate-command.js'
-import { repositoryRoot } from '../../support/repository.js'
-import { onTerminal } from '../../support/terminal.js'
-import type { Workbench } from '../../support/workbench.js'
+import { type ConnectOptions, type EtcdClient, connect } from '#src/connect.ts'
+import { type Child, cleanEnvironment } from '../../support/child.ts'
+import type { CommandResult } from '../../support/etcdctl.ts'
+import { frequentCommand, quorateCommand } from '../../support/quorate-command.ts'
+import { repositoryRoot } from '../../support/repository.ts'
+import { onTerminal } from '../../support/terminal.ts'
+import type { Workbench } from '../../support/workbench.ts'
 
 /** Keeps logins quick. */
 export const AUTH_FLAGS = ['--bcrypt-cost=4']

@@ -1,7 +1,7 @@
 // A member with the histories that Kubernetes leaves behind, for the tests of `quorate undelete`.
 import t from 'tap'
-import { Workbench } from '../../support/workbench.js'
-import { Operator } from './support.js'
+import { Workbench } from '../../support/workbench.ts'
+import { Operator } from './support.ts'
 
 export const workbench = new Workbench(t)
 export const server = await workbench.start('quorate')

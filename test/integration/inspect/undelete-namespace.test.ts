@@ -1,10 +1,10 @@
 // `quorate undelete --namespace`, and the checks of what the API server keeps unique.
 import { join } from 'node:path'
 import t from 'tap'
-import { containing, matches } from '#support/match.js'
-import { relayTo } from '../embed/relay.js'
-import { Operator } from './support.js'
-import { MARK, Thing, client, cluster, createdAt, operator, remove, server, valueOf, workbench } from './things.js'
+import { containing, matches } from '#support/match.ts'
+import { relayTo } from '../embed/relay.ts'
+import { Operator } from './support.ts'
+import { MARK, Thing, client, cluster, createdAt, operator, remove, server, valueOf, workbench } from './things.ts'
 
 const ENCRYPTED = 'k8s:enc:aescbc:v1:key:'
 

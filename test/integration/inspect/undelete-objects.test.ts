@@ -1,11 +1,11 @@
 // `quorate undelete` on the histories that Kubernetes leaves behind. Each test has a root of its own.
 import { join } from 'node:path'
 import t from 'tap'
-import { compressed, framed, inCbor } from '#support/kubernetes.js'
-import { containing, matches } from '#support/match.js'
-import { relayTo } from '../embed/relay.js'
-import { Operator } from './support.js'
-import { MARK, Thing, client, cluster, createdAt, operator, remove, server, valueOf, workbench } from './things.js'
+import { compressed, framed, inCbor } from '#support/kubernetes.ts'
+import { containing, matches } from '#support/match.ts'
+import { relayTo } from '../embed/relay.ts'
+import { Operator } from './support.ts'
+import { MARK, Thing, client, cluster, createdAt, operator, remove, server, valueOf, workbench } from './things.ts'
 
 t.test('a namespace comes back as it was before its deletion began, in an order that lasts', async (t) => {
   const { root, make, undelete, state } = cluster()

@@ -2,13 +2,13 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { matches } from '#support/match.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { Archivers } from '../backup/archivers.js'
-import { relayTo } from '../embed/relay.js'
-import { AUTH_FLAGS, Operator, enableUsers, fill } from './support.js'
+import { seededRandom } from '#support/base.ts'
+import { matches } from '#support/match.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { Archivers } from '../backup/archivers.ts'
+import { relayTo } from '../embed/relay.ts'
+import { AUTH_FLAGS, Operator, enableUsers, fill } from './support.ts'
 
 const workbench = new Workbench(t)
 const server = await workbench.start('quorate')

@@ -1,6 +1,6 @@
 // A light client that makes each kind of call, while others load the member.
-import { GrpcClient } from '../../support/grpc-client.js'
-import { HANG_MS, delay, waitFor } from '../../support/wait.js'
+import { GrpcClient } from '../../support/grpc-client.ts'
+import { HANG_MS, delay, waitFor } from '../../support/wait.ts'
 
 const PAUSE_MS = 500
 const VALUE = Buffer.alloc(100_000, 'b')

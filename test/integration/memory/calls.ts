@@ -1,6 +1,6 @@
 // The crowds of each method. The type checker demands a row for each one in the table of methods.
-import type { ClientMethod } from '#src/proto/index.js'
-import { type DoneWith, LARGE } from './crowd.js'
+import type { ClientMethod } from '#src/proto/index.ts'
+import { type DoneWith, LARGE } from './crowd.ts'
 
 export interface Shape {
   /** Tells the crowds of one method apart. */

@@ -2,8 +2,8 @@
 import { once } from 'node:events'
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, type IncomingHttpHeaders } from 'node:http2'
 import { gzipSync } from 'node:zlib'
-import { putVarint } from '#src/base/index.js'
-import { HANG_MS, within } from '../../support/wait.js'
+import { putVarint } from '#src/base/index.ts'
+import { HANG_MS, within } from '../../support/wait.ts'
 
 const CONNECTIONS = 16
 const WINDOW_BYTES = 512 * 1024

@@ -2,14 +2,14 @@
 // its process holds no memory that the ledger does not know, and it serves a bystander.
 // Runs: alone
 import t, { type Test } from 'tap'
-import { quoratepb } from '#src/proto/index.js'
-import { GrpcClient, encodeRequest, methodNames } from '../../support/grpc-client.js'
-import { MemoryGroup, anonymousBytes } from '../../support/memory-group.js'
-import { programWith } from '../../support/program.js'
-import { LONG_REQUEST_TIMEOUT, Server } from '../../support/server.js'
-import { delay, waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { Bystander } from './bystander.js'
+import { quoratepb } from '#src/proto/index.ts'
+import { GrpcClient, encodeRequest, methodNames } from '../../support/grpc-client.ts'
+import { MemoryGroup, anonymousBytes } from '../../support/memory-group.ts'
+import { programWith } from '../../support/program.ts'
+import { LONG_REQUEST_TIMEOUT, Server } from '../../support/server.ts'
+import { delay, waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { Bystander } from './bystander.ts'
 import {
   LEASES,
   ON_EMPTY_STORE,
@@ -19,9 +19,9 @@ import {
   type Shape,
   type StalledShape,
   keyOf,
-} from './calls.js'
-import { Crowd, LARGE, framed, padded } from './crowd.js'
-import { Stalled } from './stalled.js'
+} from './calls.ts'
+import { Crowd, LARGE, framed, padded } from './crowd.ts'
+import { Stalled } from './stalled.ts'
 
 const MIB = 1024 * 1024
 /** Memory outside the ledger after a collection: the share `runtime`, and garbage in half of the rest. */

@@ -2,10 +2,10 @@
 import { once } from 'node:events'
 import { type Socket, connect } from 'node:net'
 import t from 'tap'
-import { LONG_REQUEST_TIMEOUT, Server } from '../../support/server.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { Bystander } from './bystander.js'
+import { LONG_REQUEST_TIMEOUT, Server } from '../../support/server.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { Bystander } from './bystander.ts'
 
 /** The limit has room for about 2,100. */
 const CONNECTIONS = 3000

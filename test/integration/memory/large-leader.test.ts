@@ -1,8 +1,8 @@
 // The large value of an election's leader is sent lazily, and arrives like a small one.
 import t from 'tap'
-import { GrpcClient } from '../../support/grpc-client.js'
-import { Server } from '../../support/server.js'
-import { Workbench } from '../../support/workbench.js'
+import { GrpcClient } from '../../support/grpc-client.ts'
+import { Server } from '../../support/server.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 interface Announcement<Bytes = Buffer> {
   readonly header: { readonly revision: string }

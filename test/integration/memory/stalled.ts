@@ -2,8 +2,8 @@
 import { once } from 'node:events'
 import { type ClientRequest, type IncomingMessage, request } from 'node:http'
 import { type ClientHttp2Session, connect } from 'node:http2'
-import { encodeRequest } from '../../support/grpc-client.js'
-import { framed } from './crowd.js'
+import { encodeRequest } from '../../support/grpc-client.ts'
+import { framed } from './crowd.ts'
 
 export class Stalled {
   readonly #url: string

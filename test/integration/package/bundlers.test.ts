@@ -15,11 +15,11 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { build } from 'esbuild'
 import t, { type Test } from 'tap'
-import { type Etcd, startEtcd } from '#src/index.js'
-import { example, examplesOf } from '../../docs/examples.js'
-import { cleanEnvironment } from '../../support/child.js'
-import { repositoryRoot } from '../../support/repository.js'
-import { Workbench } from '../../support/workbench.js'
+import { type Etcd, startEtcd } from '#src/index.ts'
+import { example, examplesOf } from '../../docs/examples.ts'
+import { cleanEnvironment } from '../../support/child.ts'
+import { repositoryRoot } from '../../support/repository.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const run = promisify(execFile)
 /** Maximum bytes of a minified program. webpack does not minify here, since its minifier is slow. */

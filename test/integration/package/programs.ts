@@ -3,8 +3,8 @@ import { execFile } from 'node:child_process'
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { cleanEnvironment } from '../../support/child.js'
-import { repositoryRoot } from '../../support/repository.js'
+import { cleanEnvironment } from '../../support/child.ts'
+import { repositoryRoot } from '../../support/repository.ts'
 
 const run = promisify(execFile)
 const TIMEOUT_MS = 5 * 60_000

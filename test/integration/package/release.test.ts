@@ -4,8 +4,8 @@ import { readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { parse } from 'yaml'
-import { containing, matches } from '#support/match.js'
-import { missing, mustFindTool, repositoryRoot } from '../../support/repository.js'
+import { containing, matches } from '#support/match.ts'
+import { missing, mustFindTool, repositoryRoot } from '../../support/repository.ts'
 
 const read = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8')
 const { version, engines } = JSON.parse(read('package.json')) as { version: string; engines: { node: string } }

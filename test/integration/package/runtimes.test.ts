@@ -5,12 +5,12 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import t from 'tap'
-import { startEtcd } from '#src/index.js'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import { cleanEnvironment } from '../../support/child.js'
-import { missing, mustFindTool, repositoryRoot } from '../../support/repository.js'
-import { Workbench } from '../../support/workbench.js'
-import { scene, secret } from '../service/scene.js'
+import { startEtcd } from '#src/index.ts'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.ts'
+import { cleanEnvironment } from '../../support/child.ts'
+import { missing, mustFindTool, repositoryRoot } from '../../support/repository.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { scene, secret } from '../service/scene.ts'
 
 const run = promisify(execFile)
 

@@ -4,9 +4,9 @@ import { execFileSync } from 'node:child_process'
 import { cpSync, readFileSync, readdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { cycloneDxErrors } from '../../support/cyclonedx.js'
-import { repositoryRoot } from '../../support/repository.js'
-import { Workbench } from '../../support/workbench.js'
+import { cycloneDxErrors } from '../../support/cyclonedx.ts'
+import { repositoryRoot } from '../../support/repository.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 interface Manifest {
   readonly name: string

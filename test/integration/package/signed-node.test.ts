@@ -8,8 +8,8 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import t from 'tap'
-import { missing, repositoryRoot } from '../../support/repository.js'
-import { Workbench } from '../../support/workbench.js'
+import { missing, repositoryRoot } from '../../support/repository.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 interface Node {
   readonly version: string

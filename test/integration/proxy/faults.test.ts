@@ -1,10 +1,10 @@
 // The proxy with slow clients, members that fail, and users who must not see each other's data.
 import t from 'tap'
-import { matches, rejects } from '#support/match.js'
-import type { LeaseKeepAliveResponse, LeaseLeasesResponse, RangeResponse } from '../../support/messages.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { Caller, PATIENT, b, logged, revisionsUntil, startProxy } from './support.js'
+import { matches, rejects } from '#support/match.ts'
+import type { LeaseKeepAliveResponse, LeaseLeasesResponse, RangeResponse } from '../../support/messages.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { Caller, PATIENT, b, logged, revisionsUntil, startProxy } from './support.ts'
 
 const SHARING = 'etcd_grpc_proxy_watchers_coalescing_total'
 const HITS = 'etcd_grpc_proxy_cache_hits_total'

@@ -2,10 +2,10 @@
 import { once } from 'node:events'
 import { type Socket, connect } from 'node:net'
 import t from 'tap'
-import { freePort } from '../../support/ports.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { startProxy } from './support.js'
+import { freePort } from '../../support/ports.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { startProxy } from './support.ts'
 
 /** 32 MiB, at 16 KiB each. */
 const KEPT = 2048

@@ -1,13 +1,13 @@
 // Compares the proxy's responses with those of a member, and with those of etcd's proxy.
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { containing } from '#support/match.js'
-import type { LeaseLeasesResponse, MemberListResponse } from '../../support/messages.js'
-import { freePort } from '../../support/ports.js'
-import { missingReference } from '../../support/reference-etcd.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { Caller, PATIENT, b, logged, spawnProxy, startProxy } from './support.js'
+import { seededRandom } from '#support/base.ts'
+import { containing } from '#support/match.ts'
+import type { LeaseLeasesResponse, MemberListResponse } from '../../support/messages.ts'
+import { freePort } from '../../support/ports.ts'
+import { missingReference } from '../../support/reference-etcd.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { Caller, PATIENT, b, logged, spawnProxy, startProxy } from './support.ts'
 
 const skip = missingReference('3.7')
 const KINDS = ['quorate', 'reference'] as const

@@ -1,10 +1,10 @@
 // The proxy in front of both kinds of members with many watchers, large responses, and requests that a member refuses.
 import t from 'tap'
-import { matches } from '#support/match.js'
-import type { RangeResponse, WatchResponse } from '../../support/messages.js'
-import { missingReference } from '../../support/reference-etcd.js'
-import { Workbench } from '../../support/workbench.js'
-import { Caller, b, startProxy } from './support.js'
+import { matches } from '#support/match.ts'
+import type { RangeResponse, WatchResponse } from '../../support/messages.ts'
+import { missingReference } from '../../support/reference-etcd.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { Caller, b, startProxy } from './support.ts'
 
 const STREAMS = 'grpc_server_started_total\\{.*"Watch".*\\}'
 const COUNT = 2000

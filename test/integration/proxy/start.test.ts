@@ -1,16 +1,16 @@
 // Starts of the proxy: TLS on both sides, discovery, refusals, and the examples of the manual.
 import t from 'tap'
-import { containing, matches } from '#support/match.js'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import { example } from '../../docs/examples.js'
-import { HEALTHY, Machine, missingMachines } from '../../docs/machine.js'
-import { OwnNetwork, missingOwnNetwork } from '../../support/own-network.js'
-import { freePort } from '../../support/ports.js'
-import { HttpProxy } from '../../support/proxy.js'
-import { serverCommand } from '../../support/server.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { Caller, PATIENT, logged, spawnProxy, startProxy } from './support.js'
+import { containing, matches } from '#support/match.ts'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.ts'
+import { example } from '../../docs/examples.ts'
+import { HEALTHY, Machine, missingMachines } from '../../docs/machine.ts'
+import { OwnNetwork, missingOwnNetwork } from '../../support/own-network.ts'
+import { freePort } from '../../support/ports.ts'
+import { HttpProxy } from '../../support/proxy.ts'
+import { serverCommand } from '../../support/server.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { Caller, PATIENT, logged, spawnProxy, startProxy } from './support.ts'
 
 t.test('TLS is checked on both sides', { skip: missingOpenssl }, async (t) => {
   const workbench = new Workbench(t)

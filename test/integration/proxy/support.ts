@@ -1,11 +1,11 @@
 // Starts `etcd grpc-proxy`, of quorate or of etcd 3.7, and makes the calls that its tests share.
-import type { Child } from '../../support/child.js'
-import { type CallOptions, GrpcClient, type Stream } from '../../support/grpc-client.js'
-import type { PutResponse, RangeResponse, WatchResponse } from '../../support/messages.js'
-import { freePort } from '../../support/ports.js'
-import { type ServerKind, serverCommand } from '../../support/server.js'
-import { waitFor } from '../../support/wait.js'
-import type { Workbench } from '../../support/workbench.js'
+import type { Child } from '../../support/child.ts'
+import { type CallOptions, GrpcClient, type Stream } from '../../support/grpc-client.ts'
+import type { PutResponse, RangeResponse, WatchResponse } from '../../support/messages.ts'
+import { freePort } from '../../support/ports.ts'
+import { type ServerKind, serverCommand } from '../../support/server.ts'
+import { waitFor } from '../../support/wait.ts'
+import type { Workbench } from '../../support/workbench.ts'
 
 export const b = (text: string): Buffer => Buffer.from(text)
 export const PATIENT = { timeoutMs: 60_000 }

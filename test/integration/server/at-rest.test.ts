@@ -5,11 +5,11 @@
 import { readFileSync, readdirSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
-import { IDLE_MEMORY_PERIOD_MS } from '#src/env/index.js'
-import { GrpcClient } from '../../support/grpc-client.js'
-import { anonymousBytes } from '../../support/memory-group.js'
-import { HANG_MS, waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { IDLE_MEMORY_PERIOD_MS } from '#src/env/index.ts'
+import { GrpcClient } from '../../support/grpc-client.ts'
+import { anonymousBytes } from '../../support/memory-group.ts'
+import { HANG_MS, waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const MIB = 2 ** 20
 /** Raft's ten ticks, and a few for the look at the disk. */

@@ -2,13 +2,13 @@
 import { X509Certificate } from 'node:crypto'
 import { renameSync, writeFileSync } from 'node:fs'
 import t from 'tap'
-import { getFromMember } from '#src/net/index.js'
-import { matches } from '#support/match.js'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import { freePort } from '../../support/ports.js'
-import { quorateCommand } from '../../support/quorate-command.js'
-import { HANG_MS, waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { getFromMember } from '#src/net/index.ts'
+import { matches } from '#support/match.ts'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.ts'
+import { freePort } from '../../support/ports.ts'
+import { quorateCommand } from '../../support/quorate-command.ts'
+import { HANG_MS, waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 t.test('reports each certificate and CA once, and follows replaced files', { skip: missingOpenssl }, async (t) => {
   const workbench = new Workbench(t)

@@ -1,9 +1,9 @@
 // Limits that close a connection give no status, so only their metric shows them.
 import { type Socket, connect } from 'node:net'
 import t from 'tap'
-import { freePort } from '../../support/ports.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { freePort } from '../../support/ports.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const PREFACE = Buffer.concat([
   Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'),

@@ -1,13 +1,13 @@
 // Downgrades of a running server: compares its responses with real etcd, checks its state meanwhile, and starts etcd of
 // the lower version from its snapshots.
 import t from 'tap'
-import { EtcdDatabase, memorySource } from '#src/storage/index.js'
-import { matches } from '#support/match.js'
-import { GrpcClient } from '../../support/grpc-client.js'
-import { missingReference } from '../../support/reference-etcd.js'
-import type { Server } from '../../support/server.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { EtcdDatabase, memorySource } from '#src/storage/index.ts'
+import { matches } from '#support/match.ts'
+import { GrpcClient } from '../../support/grpc-client.ts'
+import { missingReference } from '../../support/reference-etcd.ts'
+import type { Server } from '../../support/server.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 interface Shown {
   readonly storageVersion: string

@@ -2,12 +2,12 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { containing, matches, rejects } from '#support/match.js'
-import { GrpcClient } from '../../support/grpc-client.js'
-import { frequentCommand } from '../../support/quorate-command.js'
-import { missing } from '../../support/repository.js'
-import { waitForLog } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { containing, matches, rejects } from '#support/match.ts'
+import { GrpcClient } from '../../support/grpc-client.ts'
+import { frequentCommand } from '../../support/quorate-command.ts'
+import { missing } from '../../support/repository.ts'
+import { waitForLog } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const workbench = new Workbench(t)
 const flags = ['--bcrypt-cost=4']

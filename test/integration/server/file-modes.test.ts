@@ -3,13 +3,13 @@
 import { chmodSync, lstatSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { startEtcd } from '#src/index.js'
-import { matches } from '#support/match.js'
-import { GrpcClient } from '../../support/grpc-client.js'
-import { quorateCommand } from '../../support/quorate-command.js'
-import { QUICK_START } from '../../support/reference-etcd.js'
-import { missing } from '../../support/repository.js'
-import { Workbench } from '../../support/workbench.js'
+import { startEtcd } from '#src/index.ts'
+import { matches } from '#support/match.ts'
+import { GrpcClient } from '../../support/grpc-client.ts'
+import { quorateCommand } from '../../support/quorate-command.ts'
+import { QUICK_START } from '../../support/reference-etcd.ts'
+import { missing } from '../../support/repository.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const UMASK = 0o022
 

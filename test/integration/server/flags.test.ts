@@ -3,12 +3,12 @@ import { existsSync } from 'node:fs'
 import { get } from 'node:http'
 import { join } from 'node:path'
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { GrpcClient } from '../../support/grpc-client.js'
-import { freePort } from '../../support/ports.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { nodeVersionOfProgram } from '../../support/program.js'
+import { matches } from '#support/match.ts'
+import { GrpcClient } from '../../support/grpc-client.ts'
+import { freePort } from '../../support/ports.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { nodeVersionOfProgram } from '../../support/program.ts'
 
 const KEY = Buffer.from('k')
 const ALL = { key: Buffer.from('\0'), range_end: Buffer.from('\0') }

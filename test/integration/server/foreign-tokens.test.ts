@@ -1,10 +1,10 @@
 // Tokens of a cluster that was restored from a snapshot: its clients keep sending them, and its log may never reach the
 // index that they name.
 import t from 'tap'
-import { GrpcClient, methodNames } from '../../support/grpc-client.js'
-import { LONG_REQUEST_TIMEOUT } from '../../support/server.js'
-import { HANG_MS } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { GrpcClient, methodNames } from '../../support/grpc-client.ts'
+import { LONG_REQUEST_TIMEOUT } from '../../support/server.ts'
+import { HANG_MS } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 /** Ends a call that waits, long before the server would. */
 const TIMEOUT_MS = 30_000

@@ -1,12 +1,12 @@
 // Runs `etcd gateway start` in front of servers.
 import { join } from 'node:path'
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { GrpcClient } from '../../support/grpc-client.js'
-import { freePort } from '../../support/ports.js'
-import { repositoryRoot } from '../../support/repository.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { matches } from '#support/match.ts'
+import { GrpcClient } from '../../support/grpc-client.ts'
+import { freePort } from '../../support/ports.ts'
+import { repositoryRoot } from '../../support/repository.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const MAIN = join(repositoryRoot, 'bin/quorate.js')
 

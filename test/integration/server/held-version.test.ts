@@ -3,10 +3,10 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { GrpcClient } from '../../support/grpc-client.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { matches } from '#support/match.ts'
+import { GrpcClient } from '../../support/grpc-client.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 t.test('keeps its cluster version over restarts until the operator raises it', async (t) => {
   const workbench = new Workbench(t)

@@ -1,9 +1,9 @@
 // Status of HTTP/1.1 methods by path on the client port. Compared with real etcd where that is installed.
 import { connect } from 'node:net'
 import t from 'tap'
-import { missingReference } from '../../support/reference-etcd.js'
-import type { ServerKind } from '../../support/server.js'
-import { Workbench } from '../../support/workbench.js'
+import { missingReference } from '../../support/reference-etcd.ts'
+import type { ServerKind } from '../../support/server.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const METHODS = [
   'GET',

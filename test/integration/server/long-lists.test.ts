@@ -1,8 +1,8 @@
 // Long lists share their memory one after the other; none may show the bytes of another.
 import t from 'tap'
-import { GrpcClient } from '../../support/grpc-client.js'
-import type { RangeResponse, RangeStreamResponse } from '../../support/messages.js'
-import { Workbench } from '../../support/workbench.js'
+import { GrpcClient } from '../../support/grpc-client.ts'
+import type { RangeResponse, RangeStreamResponse } from '../../support/messages.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const PREFIXES = ['a', 'b', 'c']
 const KEYS = 3000

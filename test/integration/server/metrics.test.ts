@@ -1,11 +1,11 @@
 // Values of /metrics after a known history, and the documented list of metrics that stay at zero.
 import { get } from 'node:http'
 import t from 'tap'
-import { unusedMetricReason } from '#src/telemetry/metrics/index.js'
-import { GrpcClient } from '../../support/grpc-client.js'
-import { freePort } from '../../support/ports.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { unusedMetricReason } from '#src/telemetry/metrics/index.ts'
+import { GrpcClient } from '../../support/grpc-client.ts'
+import { freePort } from '../../support/ports.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const scrape = async (url: string): Promise<Map<string, number>> => {
   const text = await new Promise<string>((resolve, reject) => {

@@ -4,11 +4,11 @@ import { once } from 'node:events'
 import { readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { isListening, freePort } from '../../support/ports.js'
-import { missing, repositoryRoot } from '../../support/repository.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { MARK, markedPids } from '../service/fleet.js'
+import { isListening, freePort } from '../../support/ports.ts'
+import { missing, repositoryRoot } from '../../support/repository.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { MARK, markedPids } from '../service/fleet.ts'
 
 const childOf = (parent: number): number | undefined =>
   readdirSync('/proc')

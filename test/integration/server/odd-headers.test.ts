@@ -1,11 +1,11 @@
 // Responses to requests with unusual header fields. Checked with real etcd too where that is installed, so that the
 // table stays correct.
 import t from 'tap'
-import { missingReference } from '../../support/reference-etcd.js'
-import type { ServerKind } from '../../support/server.js'
-import { Workbench } from '../../support/workbench.js'
-import { ODD_CASES, type OddCase } from './odd-headers.js'
-import { type Frame, RawClient, frame, literal } from '#support/net/http2.js'
+import { missingReference } from '../../support/reference-etcd.ts'
+import type { ServerKind } from '../../support/server.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { ODD_CASES, type OddCase } from './odd-headers.ts'
+import { type Frame, RawClient, frame, literal } from '#support/net/http2.ts'
 
 const USUAL = {
   ':method': 'POST',

@@ -2,13 +2,13 @@
 // Each seed is one connection. No process may exit or contain an exception, each complete request must get a response,
 // a reset or a close, and in the end the processes must hold no more for their clients than at the start.
 import t from 'tap'
-import { hasFixedSeeds, runSeed, seededRandom, seedsToRun } from '#support/base.js'
-import { delay } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { type Port, type Subject, deploy } from './odd-requests/deployment.js'
-import { playHttp1, playWebsocket } from './odd-requests/http1.js'
-import { playHttp2 } from './odd-requests/http2.js'
-import { Wire } from './odd-requests/wire.js'
+import { hasFixedSeeds, runSeed, seededRandom, seedsToRun } from '#support/base.ts'
+import { delay } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { type Port, type Subject, deploy } from './odd-requests/deployment.ts'
+import { playHttp1, playWebsocket } from './odd-requests/http1.ts'
+import { playHttp2 } from './odd-requests/http2.ts'
+import { Wire } from './odd-requests/wire.ts'
 
 /** A search plays more, so that it spends its time on requests and not on starting processes. */
 const SEEDS = hasFixedSeeds() ? 300 : 3000

@@ -2,10 +2,10 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { missing, mustFindTool, repositoryRoot } from '../../support/repository.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { launch, put, start, testOnAHost } from './on-a-host.js'
+import { missing, mustFindTool, repositoryRoot } from '../../support/repository.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { launch, put, start, testOnAHost } from './on-a-host.ts'
 
 const MAIN = join(repositoryRoot, 'bin/quorate.js')
 const skip = process.platform !== 'linux' && 'it needs Linux'

@@ -3,8 +3,8 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { chmodSync, chownSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { PROGRAM } from '../../support/program.js'
-import { Workbench } from '../../support/workbench.js'
+import { PROGRAM } from '../../support/program.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const OTHER = 4242
 /** Root without its capabilities is an ordinary user, who can still read this checkout. */

@@ -2,10 +2,10 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
 import t from 'tap'
-import { containing } from '#support/match.js'
-import { STEADY_LEADER } from '../../support/cluster.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { containing } from '#support/match.ts'
+import { STEADY_LEADER } from '../../support/cluster.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const LOST = /"msg":"lost TCP streaming connection with remote peer".*"stream-writer-type":"(\w+)".*"error":"([^"]+)"/g
 const lossesIn = (log: string): string[] => [...log.matchAll(LOST)].map(([, lane, error]) => `${lane}: ${error}`)

@@ -1,15 +1,15 @@
 // Peer requests as etcd members send them: quorate's peer port must respond like etcd's, and quorate must read the
 // responses of both alike.
 import t, { type Test } from 'tap'
-import { type LeaseId, clusterId, leaseId, memberId } from '#src/base/index.js'
-import { systemClock } from '#src/host/index.js'
-import { etcdserverpb, leasepb, quoratepeer } from '#src/proto/index.js'
-import { type EtcdQuerier, queryEtcd } from '#src/net/rafthttp/queries.js'
-import { type Ask, askPort } from '#support/api/http.js'
-import { GrpcClient } from '../../support/grpc-client.js'
-import { missing } from '../../support/repository.js'
-import type { Server } from '../../support/server.js'
-import { Workbench } from '../../support/workbench.js'
+import { type LeaseId, clusterId, leaseId, memberId } from '#src/base/index.ts'
+import { systemClock } from '#src/host/index.ts'
+import { etcdserverpb, leasepb, quoratepeer } from '#src/proto/index.ts'
+import { type EtcdQuerier, queryEtcd } from '#src/net/rafthttp/queries.ts'
+import { type Ask, askPort } from '#support/api/http.ts'
+import { GrpcClient } from '../../support/grpc-client.ts'
+import { missing } from '../../support/repository.ts'
+import type { Server } from '../../support/server.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const LEASE = leaseId(0x1234n)
 const GONE = leaseId(0x9999n)

@@ -1,11 +1,11 @@
 // A user's permissions on a running server, path by path. Each of the first tests covers a former vulnerability of
 // etcd.
 import t from 'tap'
-import { matches, rejects } from '#support/match.js'
-import { CallFailure, GrpcClient, type Outcome } from '../../support/grpc-client.js'
-import type { WatchResponse } from '../../support/messages.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { matches, rejects } from '#support/match.ts'
+import { CallFailure, GrpcClient, type Outcome } from '../../support/grpc-client.ts'
+import type { WatchResponse } from '../../support/messages.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const DENIED = 'PERMISSION_DENIED: etcdserver: permission denied'
 const NOBODY = 'INVALID_ARGUMENT: etcdserver: user name is empty'
@@ -125,7 +125,7 @@ t.test('AuthStatus is open to all clients, MemberList to users, changes to root'
 })
 
 t.test('only the documented methods are open to unauthenticated clients', async (t) => {
-  const { etcdserverpb } = await import('#src/proto/index.js')
+  const { etcdserverpb } = await import('#src/proto/index.ts')
   const { KVService, LeaseService, ClusterService, MaintenanceService, AuthService } = etcdserverpb
   const open: string[] = []
   for (const { name, methods } of [KVService, LeaseService, ClusterService, MaintenanceService, AuthService]) {

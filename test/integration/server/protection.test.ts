@@ -2,8 +2,8 @@
 // at the wrong place in a configuration file, and beside one. All in this process; protected-members.test.ts starts some.
 import t from 'tap'
 import { stringify } from 'yaml'
-import { silentLogger } from '#src/env/index.js'
-import { rootPasswordReader } from '#src/server/auth/password-file.js'
+import { silentLogger } from '#src/env/index.ts'
+import { rootPasswordReader } from '#src/server/auth/password-file.ts'
 import {
   FLAG_GROUPS,
   FLAG_NAMES,
@@ -11,14 +11,14 @@ import {
   envVariableOf,
   fileKeyOf,
   flagDefinition,
-} from '#src/server/config/flag-table.js'
-import { type ServerConfig, optionName } from '#src/server/config/index.js'
-import { embeddedConfig } from '#src/server/embed/options.js'
-import { openClientTls, openPeerTls } from '#src/server/ports/tls.js'
-import { HandClock } from '#support/env.js'
-import { containing, matches, throws } from '#support/match.js'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import { type Given, errorOf, load, mustRun } from '#support/server/config.js'
+} from '#src/server/config/flag-table.ts'
+import { type ServerConfig, optionName } from '#src/server/config/index.ts'
+import { embeddedConfig } from '#src/server/embed/options.ts'
+import { openClientTls, openPeerTls } from '#src/server/ports/tls.ts'
+import { HandClock } from '#support/env.ts'
+import { containing, matches, throws } from '#support/match.ts'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.ts'
+import { type Given, errorOf, load, mustRun } from '#support/server/config.ts'
 
 type Value = string | boolean | number | readonly string[]
 type Values = Partial<Record<FlagName, Value>>

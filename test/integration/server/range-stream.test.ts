@@ -1,11 +1,11 @@
 // RangeStream over the network: its messages together equal the response of Range, in every supported order.
 import { status } from '@grpc/grpc-js'
 import t from 'tap'
-import { etcdserverpb } from '#src/proto/index.js'
-import { rejects } from '#support/match.js'
-import { GrpcClient } from '../../support/grpc-client.js'
-import type { RangeResponse, RangeStreamResponse, TxnResponse } from '../../support/messages.js'
-import { Workbench } from '../../support/workbench.js'
+import { etcdserverpb } from '#src/proto/index.ts'
+import { rejects } from '#support/match.ts'
+import { GrpcClient } from '../../support/grpc-client.ts'
+import type { RangeResponse, RangeStreamResponse, TxnResponse } from '../../support/messages.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const { SortOrder, SortTarget } = etcdserverpb
 const ALL = { key: Buffer.from('k'), range_end: Buffer.from('l') }

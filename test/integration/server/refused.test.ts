@@ -4,14 +4,14 @@ import { existsSync, mkdirSync, readdirSync, renameSync, writeFileSync } from 'n
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import t from 'tap'
-import { SUBCOMMANDS } from '#src/tools/cli/index.js'
-import { matches } from '#support/match.js'
-import type { Exit } from '../../support/child.js'
-import { freePort } from '../../support/ports.js'
-import { repositoryRoot } from '../../support/repository.js'
-import { HANG_MS, waitFor, within } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { programWith } from '../../support/program.js'
+import { SUBCOMMANDS } from '#src/tools/cli/index.ts'
+import { matches } from '#support/match.ts'
+import type { Exit } from '../../support/child.ts'
+import { freePort } from '../../support/ports.ts'
+import { repositoryRoot } from '../../support/repository.ts'
+import { HANG_MS, waitFor, within } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { programWith } from '../../support/program.ts'
 
 interface Line {
   readonly level: string

@@ -2,11 +2,11 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { cleanEnvironment } from '../../support/child.js'
-import { freePort } from '../../support/ports.js'
-import { serverCommand } from '../../support/server.js'
-import { Workbench } from '../../support/workbench.js'
-import { waitFor } from '../../support/wait.js'
+import { cleanEnvironment } from '../../support/child.ts'
+import { freePort } from '../../support/ports.ts'
+import { serverCommand } from '../../support/server.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { waitFor } from '../../support/wait.ts'
 
 const [path, firstArgs] = serverCommand('quorate')
 

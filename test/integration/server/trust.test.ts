@@ -1,14 +1,14 @@
 // Whom the commands trust without a CA file, and whom a member trusts with weak keys or an unreadable revocation list.
 import { writeFileSync } from 'node:fs'
 import t from 'tap'
-import { getFromMember } from '#src/net/index.js'
-import { matches } from '#support/match.js'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import { revocationList } from '#support/net/tls/der-writer.js'
-import { freePort } from '../../support/ports.js'
-import { quorateCommand } from '../../support/quorate-command.js'
-import { HANG_MS } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { getFromMember } from '#src/net/index.ts'
+import { matches } from '#support/match.ts'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.ts'
+import { revocationList } from '#support/net/tls/der-writer.ts'
+import { freePort } from '../../support/ports.ts'
+import { quorateCommand } from '../../support/quorate-command.ts'
+import { HANG_MS } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const skip = missingOpenssl
 

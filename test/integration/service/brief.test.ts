@@ -2,10 +2,10 @@
 //
 // Runs: gate, long
 import t from 'tap'
-import { Workbench } from '../../support/workbench.js'
-import { thisNode } from './fleet.js'
-import { installed } from './installed.js'
-import { BRIEF, runScenario } from './scenario.js'
+import { Workbench } from '../../support/workbench.ts'
+import { thisNode } from './fleet.ts'
+import { installed } from './installed.ts'
+import { BRIEF, runScenario } from './scenario.ts'
 
 t.test('a service is its own cluster', { skip: process.platform !== 'linux' && 'reads /proc' }, async (t) => {
   const workbench = new Workbench(t)

@@ -4,11 +4,11 @@ import { mkdirSync, readdirSync, renameSync, rmSync, symlinkSync, writeFileSync 
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import t, { type Test } from 'tap'
-import { type MemberOptions, startMember } from '#src/index.js'
-import { rejects } from '#support/match.js'
-import { cleanEnvironment } from '../../support/child.js'
-import { repositoryRoot } from '../../support/repository.js'
-import { scene, secret } from './scene.js'
+import { type MemberOptions, startMember } from '#src/index.ts'
+import { rejects } from '#support/match.ts'
+import { cleanEnvironment } from '../../support/child.ts'
+import { repositoryRoot } from '../../support/repository.ts'
+import { scene, secret } from './scene.ts'
 
 const INSIDE = { name: 'OptionRefused', message: /^dataDir: .* is inside the program's directory .* a path outside/ }
 

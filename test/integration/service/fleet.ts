@@ -1,11 +1,11 @@
 // The instances of a service (`instance.mjs`) as real processes, for tests and for bench/service.mjs. It needs Linux.
 import { cpSync, readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { type Child, type Exit, cleanEnvironment } from '../../support/child.js'
-import { freePortPair } from '../../support/ports.js'
-import { repositoryRoot } from '../../support/repository.js'
-import { HANG_MS, waitFor, within } from '../../support/wait.js'
-import type { Workbench } from '../../support/workbench.js'
+import { type Child, type Exit, cleanEnvironment } from '../../support/child.ts'
+import { freePortPair } from '../../support/ports.ts'
+import { repositoryRoot } from '../../support/repository.ts'
+import { HANG_MS, waitFor, within } from '../../support/wait.ts'
+import type { Workbench } from '../../support/workbench.ts'
 
 /** A variable that members inherit. It identifies them even after their program has died. */
 export const MARK = 'SERVICE_INSTANCE'

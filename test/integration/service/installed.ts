@@ -2,8 +2,8 @@
 import { execFileSync } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { repositoryRoot } from '../../support/repository.js'
-import type { Workbench } from '../../support/workbench.js'
+import { repositoryRoot } from '../../support/repository.ts'
+import type { Workbench } from '../../support/workbench.ts'
 
 interface Manifest {
   readonly files: readonly string[]

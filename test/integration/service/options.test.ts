@@ -5,10 +5,10 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { type ConnectionOptions, connect as connectTls } from 'node:tls'
 import t from 'tap'
-import type { LogLine, MemberOptions } from '#src/index.js'
-import { matches, rejects } from '#support/match.js'
-import { waitFor } from '../../support/wait.js'
-import { NOT_LINUX, children, scene, secret } from './scene.js'
+import type { LogLine, MemberOptions } from '#src/index.ts'
+import { matches, rejects } from '#support/match.ts'
+import { waitFor } from '../../support/wait.ts'
+import { NOT_LINUX, children, scene, secret } from './scene.ts'
 
 /** Returns all that a port sends. Node.js reports no error for an alert that arrives before its first write has left. */
 async function versionAt(port: number, credentials: ConnectionOptions): Promise<string> {

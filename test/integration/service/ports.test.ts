@@ -6,8 +6,8 @@ import { open } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import t from 'tap'
-import { waitFor } from '../../support/wait.js'
-import { NOT_LINUX, children, scene } from './scene.js'
+import { waitFor } from '../../support/wait.ts'
+import { NOT_LINUX, children, scene } from './scene.ts'
 
 const FREE = { address: undefined, peers: undefined, secret: undefined }
 

@@ -3,9 +3,9 @@
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Test } from 'tap'
-import { delay, waitFor } from '../../support/wait.js'
-import type { Workbench } from '../../support/workbench.js'
-import { Fleet, type Instance, NO_MEMBER, type Platform } from './fleet.js'
+import { delay, waitFor } from '../../support/wait.ts'
+import type { Workbench } from '../../support/workbench.ts'
+import { Fleet, type Instance, NO_MEMBER, type Platform } from './fleet.ts'
 
 const [OLD, NEW] = ['the first secret of this service', 'the second secret of this service']
 const RESTARTED = 'the member has exited, and is started again'

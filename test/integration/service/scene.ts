@@ -1,9 +1,9 @@
 // Calls of `startMember` in the test's own process.
 import { readFileSync } from 'node:fs'
 import type { Test } from 'tap'
-import { type LogLine, type Member, type MemberOptions, startMember } from '#src/index.js'
-import { freePortPair } from '../../support/ports.js'
-import { Workbench } from '../../support/workbench.js'
+import { type LogLine, type Member, type MemberOptions, startMember } from '#src/index.ts'
+import { freePortPair } from '../../support/ports.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 // Most scenes leave out `peers` by setting it to undefined.
 process.env['NODE_ENV'] = 'test'

@@ -2,12 +2,12 @@
 import { appendFileSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { cleanEnvironment } from '../../support/child.js'
-import { freePortPair } from '../../support/ports.js'
-import { repositoryRoot } from '../../support/repository.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { MARK, markedPids } from './fleet.js'
+import { cleanEnvironment } from '../../support/child.ts'
+import { freePortPair } from '../../support/ports.ts'
+import { repositoryRoot } from '../../support/repository.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { MARK, markedPids } from './fleet.ts'
 
 /** It never calls `close`, so each restart may meet the member of the run before. */
 const PROGRAM = `import { startMember } from 'quorate'

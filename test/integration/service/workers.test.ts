@@ -3,12 +3,12 @@ import { once } from 'node:events'
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { nodeFileSystem } from '#src/host/index.js'
-import { matches } from '#support/match.js'
-import { repositoryRoot } from '../../support/repository.js'
-import { HANG_MS, waitFor } from '../../support/wait.js'
-import { Fleet, Instance, thisNode } from './fleet.js'
-import { NOT_LINUX, children, scene, secret } from './scene.js'
+import { nodeFileSystem } from '#src/host/index.ts'
+import { matches } from '#support/match.ts'
+import { repositoryRoot } from '../../support/repository.ts'
+import { HANG_MS, waitFor } from '../../support/wait.ts'
+import { Fleet, Instance, thisNode } from './fleet.ts'
+import { NOT_LINUX, children, scene, secret } from './scene.ts'
 
 const skip = NOT_LINUX
 const SINGLE = { peers: undefined, secret: undefined }

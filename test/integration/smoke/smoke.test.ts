@@ -8,12 +8,12 @@ import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t from 'tap'
-import { STEADY_LEADER } from '../../support/cluster.js'
-import { simulate } from '../../sim/raft/simulate.js'
-import { GrpcClient, type Stream } from '../../support/grpc-client.js'
-import type { RangeResponse, WatchResponse } from '../../support/messages.js'
-import { Workbench } from '../../support/workbench.js'
-import { programWith } from '../../support/program.js'
+import { STEADY_LEADER } from '../../support/cluster.ts'
+import { simulate } from '../../sim/raft/simulate.ts'
+import { GrpcClient, type Stream } from '../../support/grpc-client.ts'
+import type { RangeResponse, WatchResponse } from '../../support/messages.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { programWith } from '../../support/program.ts'
 
 const SEEDS = 10
 const STEPS = 5000

@@ -7,10 +7,10 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { crc32c } from '@node-rs/crc32'
 import t, { type Test } from 'tap'
-import { index, keyOf, leaseId, memberId, NO_LEASE, term } from '#src/base/index.js'
-import { BUCKETS } from '#src/env/index.js'
-import { nodeFileSystem } from '#src/host/index.js'
-import { encodeKeyValue, encodeTombstone, KeyValueView, leasepb } from '#src/proto/index.js'
+import { index, keyOf, leaseId, memberId, NO_LEASE, term } from '#src/base/index.ts'
+import { BUCKETS } from '#src/env/index.ts'
+import { nodeFileSystem } from '#src/host/index.ts'
+import { encodeKeyValue, encodeTombstone, KeyValueView, leasepb } from '#src/proto/index.ts'
 import {
   type BucketRows,
   encodeMemberRow,
@@ -23,11 +23,11 @@ import {
   type LeafRow,
   withSha256,
   writeDatabase,
-} from '#src/storage/index.js'
-import { matches } from '#support/match.js'
-import { freePort } from '../../support/ports.js'
-import { missingReference, ReferenceEtcd, type ReferenceVersion } from '../../support/reference-etcd.js'
-import { findTool } from '../../support/repository.js'
+} from '#src/storage/index.ts'
+import { matches } from '#support/match.ts'
+import { freePort } from '../../support/ports.ts'
+import { missingReference, ReferenceEtcd, type ReferenceVersion } from '../../support/reference-etcd.ts'
+import { findTool } from '../../support/repository.ts'
 
 t.setTimeout(0)
 

@@ -1,6 +1,6 @@
 // Reads the state of a server, to compare two of them.
-import type { GrpcClient } from '../../support/grpc-client.js'
-import type { HashKVResponse, RangeResponse } from '../../support/messages.js'
+import type { GrpcClient } from '../../support/grpc-client.ts'
+import type { HashKVResponse, RangeResponse } from '../../support/messages.ts'
 
 /** Maximum number of hashed revisions, the newest ones. */
 const HASHES_MAX = 1000

@@ -1,9 +1,9 @@
 // Imports a data directory of etcd with authentication on: passwords and permissions stay the same.
 import { join } from 'node:path'
 import t from 'tap'
-import { GrpcClient, type Outcome } from '../../support/grpc-client.js'
-import { missing } from '../../support/repository.js'
-import { Workbench } from '../../support/workbench.js'
+import { GrpcClient, type Outcome } from '../../support/grpc-client.ts'
+import { missing } from '../../support/repository.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const messageOf = (outcome: Outcome<unknown>): string => (outcome.ok ? 'ok' : outcome.failure.message)
 

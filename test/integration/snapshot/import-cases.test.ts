@@ -1,11 +1,11 @@
 // Hand-made directories of etcd: those that cannot be imported, with the reason and the remedy; and rare ones that can.
 import t from 'tap'
-import { EMPTY_BYTES, type MemberId, index, term } from '#src/base/index.js'
-import { seededRandom } from '#support/base.js'
-import { Store } from '#src/core/mvcc/index.js'
-import { type Bucket, type LogEntry, silentLogger } from '#src/env/index.js'
-import { appliedRows } from '#support/member/snapshot.js'
-import { appliedIndexOf, openNewestStore } from '#src/member/snapshot/stores.js'
+import { EMPTY_BYTES, type MemberId, index, term } from '#src/base/index.ts'
+import { seededRandom } from '#support/base.ts'
+import { Store } from '#src/core/mvcc/index.ts'
+import { type Bucket, type LogEntry, silentLogger } from '#src/env/index.ts'
+import { appliedRows } from '#support/member/snapshot.ts'
+import { appliedIndexOf, openNewestStore } from '#src/member/snapshot/stores.ts'
 import {
   IDS,
   type Rows,
@@ -14,16 +14,16 @@ import {
   metaRows,
   directoriesIn,
   writeDirectory,
-} from '#support/server/import.js'
-import { quickClock } from '#support/env.js'
-import { rejects } from '#support/match.js'
-import { clusterVersionRequest } from '#src/member/requests.js'
-import { openVersionMark } from '#src/server/import/index.js'
-import { etcdserverpb, mvccpb } from '#src/proto/index.js'
-import { encodeMemberRow, encodeMetaRows, encodeRevisionKey, encodeV2Store, openWal } from '#src/storage/index.js'
-import { SimFileSystem } from '../../support/sim-file-system.js'
-import { runDiskSteps } from '../../support/disk-steps.js'
-import { SimDirectories } from '../../support/sim-directories.js'
+} from '#support/server/import.ts'
+import { quickClock } from '#support/env.ts'
+import { rejects } from '#support/match.ts'
+import { clusterVersionRequest } from '#src/member/requests.ts'
+import { openVersionMark } from '#src/server/import/index.ts'
+import { etcdserverpb, mvccpb } from '#src/proto/index.ts'
+import { encodeMemberRow, encodeMetaRows, encodeRevisionKey, encodeV2Store, openWal } from '#src/storage/index.ts'
+import { SimFileSystem } from '../../support/sim-file-system.ts'
+import { runDiskSteps } from '../../support/disk-steps.ts'
+import { SimDirectories } from '../../support/sim-directories.ts'
 
 const PLACES = directoriesIn('/data/member')
 

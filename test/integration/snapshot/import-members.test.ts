@@ -3,14 +3,14 @@
 //
 // Runs: quick, computing
 import t from 'tap'
-import { EMPTY_BYTES, type MemberId, index, term } from '#src/base/index.js'
-import { confStateOf } from '#src/core/apply/index.js'
-import { type LogConfState, type LogEntry, silentLogger } from '#src/env/index.js'
-import { type MemberRecord, encodeMemberJson, messageOf, raftpb } from '#src/proto/index.js'
-import { membershipAt } from '#src/server/import/etcd-membership.js'
-import { EtcdDatabase, encodeMemberRow, encodeMetaRows, encodeV2Store, memorySource } from '#src/storage/index.js'
-import { type SeededRandom, seededRandom, seedsToRun } from '#support/base.js'
-import { databaseOf } from '#support/server/import.js'
+import { EMPTY_BYTES, type MemberId, index, term } from '#src/base/index.ts'
+import { confStateOf } from '#src/core/apply/index.ts'
+import { type LogConfState, type LogEntry, silentLogger } from '#src/env/index.ts'
+import { type MemberRecord, encodeMemberJson, messageOf, raftpb } from '#src/proto/index.ts'
+import { membershipAt } from '#src/server/import/etcd-membership.ts'
+import { EtcdDatabase, encodeMemberRow, encodeMetaRows, encodeV2Store, memorySource } from '#src/storage/index.ts'
+import { type SeededRandom, seededRandom, seedsToRun } from '#support/base.ts'
+import { databaseOf } from '#support/server/import.ts'
 
 const { ConfChangeAddNode, ConfChangeAddLearnerNode, ConfChangeRemoveNode, ConfChangeUpdateNode } =
   raftpb.ConfChangeType

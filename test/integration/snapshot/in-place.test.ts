@@ -1,13 +1,13 @@
 // One member repeatedly changes its program in place: etcd and quorate use the same data directory, and each continues
 // with all data, votes and acknowledged entries of the other.
 import t, { type Test } from 'tap'
-import { matches } from '#support/match.js'
-import type { Cluster, ClusterMember, StartFlags } from '../../support/cluster.js'
-import { missing } from '../../support/repository.js'
-import { serverCommand } from '../../support/server.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { type Facts, factsOf } from './facts.js'
+import { matches } from '#support/match.ts'
+import type { Cluster, ClusterMember, StartFlags } from '../../support/cluster.ts'
+import { missing } from '../../support/repository.ts'
+import { serverCommand } from '../../support/server.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { type Facts, factsOf } from './facts.ts'
 
 const ETCD: StartFlags = { kind: 'reference', version: '3.7' }
 const QUORATE: StartFlags = { kind: 'quorate' }

@@ -3,13 +3,13 @@
 import { cpSync, existsSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { Cluster, type ClusterMember } from '../../support/cluster.js'
-import { etcdctl } from '../../support/etcdctl.js'
-import { missingReference } from '../../support/reference-etcd.js'
-import { mustFindTool } from '../../support/repository.js'
-import type { ServerKind } from '../../support/server.js'
-import { Workbench } from '../../support/workbench.js'
-import { factsOf } from './facts.js'
+import { Cluster, type ClusterMember } from '../../support/cluster.ts'
+import { etcdctl } from '../../support/etcdctl.ts'
+import { missingReference } from '../../support/reference-etcd.ts'
+import { mustFindTool } from '../../support/repository.ts'
+import type { ServerKind } from '../../support/server.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { factsOf } from './facts.ts'
 
 /** Creates members with the addresses of `old`, and their data if it is in `directory`. */
 const membersOn = async (workbench: Workbench, kind: ServerKind, directory: string, old: Cluster): Promise<Cluster> => {

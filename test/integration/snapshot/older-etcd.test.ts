@@ -1,13 +1,13 @@
 // Imports data directories that etcd 3.5.16 has left with records and entries which later releases no longer write.
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { matches } from '#support/match.js'
-import { GrpcClient } from '../../support/grpc-client.js'
-import type { RangeResponse } from '../../support/messages.js'
-import { freePort } from '../../support/ports.js'
-import { QUICK_START, missingReference } from '../../support/reference-etcd.js'
-import type { ServerKind } from '../../support/server.js'
-import { Workbench } from '../../support/workbench.js'
+import { matches } from '#support/match.ts'
+import { GrpcClient } from '../../support/grpc-client.ts'
+import type { RangeResponse } from '../../support/messages.ts'
+import { freePort } from '../../support/ports.ts'
+import { QUICK_START, missingReference } from '../../support/reference-etcd.ts'
+import type { ServerKind } from '../../support/server.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const version = '3.5.16'
 const skip = missingReference(version)

@@ -7,23 +7,23 @@ import { chownSync, existsSync, mkdirSync, readFileSync, readdirSync, statSync, 
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { STEADY_LEADER } from '../../support/cluster.js'
-import { type CommandResult, etcdctl } from '../../support/etcdctl.js'
-import { GrpcClient } from '../../support/grpc-client.js'
+import { matches } from '#support/match.ts'
+import { STEADY_LEADER } from '../../support/cluster.ts'
+import { type CommandResult, etcdctl } from '../../support/etcdctl.ts'
+import { GrpcClient } from '../../support/grpc-client.ts'
 import {
   type HashKVResponse,
   type LeaseGrantResponse,
   type PutResponse,
   type StatusResponse,
-} from '../../support/messages.js'
-import { freePort } from '../../support/ports.js'
-import { frequentCommand, quorateCommand } from '../../support/quorate-command.js'
-import { missingReference, ReferenceEtcd } from '../../support/reference-etcd.js'
-import { findTool } from '../../support/repository.js'
-import type { Server } from '../../support/server.js'
-import { HANG_MS, waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+} from '../../support/messages.ts'
+import { freePort } from '../../support/ports.ts'
+import { frequentCommand, quorateCommand } from '../../support/quorate-command.ts'
+import { missingReference, ReferenceEtcd } from '../../support/reference-etcd.ts'
+import { findTool } from '../../support/repository.ts'
+import type { Server } from '../../support/server.ts'
+import { HANG_MS, waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const KEYS = 400
 const LANES = 4

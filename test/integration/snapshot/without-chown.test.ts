@@ -3,12 +3,12 @@ import { execFileSync } from 'node:child_process'
 import { chmodSync, chownSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { missingCompiler } from '../../crash/failing-disk.js'
-import type { RangeResponse } from '../../support/messages.js'
-import { QUICK_START } from '../../support/reference-etcd.js'
-import { missing, repositoryRoot } from '../../support/repository.js'
-import { Workbench } from '../../support/workbench.js'
+import { matches } from '#support/match.ts'
+import { missingCompiler } from '../../crash/failing-disk.ts'
+import type { RangeResponse } from '../../support/messages.ts'
+import { QUICK_START } from '../../support/reference-etcd.ts'
+import { missing, repositoryRoot } from '../../support/repository.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 function compileSandbox(workbench: Workbench, ...flags: string[]): string {
   const sandbox = join(workbench.directory(), 'without-chown')
@@ -39,7 +39,7 @@ t.test(
 )
 
 const ROTATES = `
-  import { RotatingFile } from '${import.meta.resolve('#src/host/rotating-file.js')}'
+  import { RotatingFile } from '${import.meta.resolve('#src/host/rotating-file.ts')}'
   const file = new RotatingFile(process.argv[1], { maxSizeBytes: 1, compress: true }, console.error)
   file.write('new')
   await file.close()

@@ -1,14 +1,14 @@
 // Everyday use of the status page in a real browser: JSON, real names, fresh lists, hot keys, the keyboard, and members
 // that hang or die. With SCREENSHOTS=DIRECTORY it saves pictures.
 import t from 'tap'
-import { KEY_BYTES_MAX } from '#src/telemetry/activity/call-facts.js'
-import { containing, matches } from '#support/match.js'
-import { Browser, missingBrowser } from '../../support/browser.js'
-import { type ClusterMember, STEADY_LEADER } from '../../support/cluster.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { AUTH_FLAGS, Operator, enableUsers, fill } from '../inspect/support.js'
-import { DESKTOP, MARKUP, PHONE, click, fitsWidth, go, save, signIn, submit, textsOf } from './support.js'
+import { KEY_BYTES_MAX } from '#src/telemetry/activity/call-facts.ts'
+import { containing, matches } from '#support/match.ts'
+import { Browser, missingBrowser } from '../../support/browser.ts'
+import { type ClusterMember, STEADY_LEADER } from '../../support/cluster.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { AUTH_FLAGS, Operator, enableUsers, fill } from '../inspect/support.ts'
+import { DESKTOP, MARKUP, PHONE, click, fitsWidth, go, save, signIn, submit, textsOf } from './support.ts'
 
 t.test('the page does what its user means', { skip: missingBrowser }, async (t) => {
   const workbench = new Workbench(t)

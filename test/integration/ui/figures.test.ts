@@ -1,12 +1,12 @@
 // Figures that the page computes from /metrics.
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { matches } from '#support/match.js'
-import { MetricsRegistry, ChartHistory } from '#src/telemetry/metrics/index.js'
-import { figuresBetween } from '#src/api/ui/rates-and-latencies.js'
-import { historyPoints } from '#src/api/ui/history.js'
-import { latencyBetween } from '#src/api/ui/latency.js'
-import { MetricsText } from '#src/api/ui/metrics-text.js'
+import { seededRandom } from '#support/base.ts'
+import { matches } from '#support/match.ts'
+import { MetricsRegistry, ChartHistory } from '#src/telemetry/metrics/index.ts'
+import { figuresBetween } from '#src/api/ui/rates-and-latencies.ts'
+import { historyPoints } from '#src/api/ui/history.ts'
+import { latencyBetween } from '#src/api/ui/latency.ts'
+import { MetricsText } from '#src/api/ui/metrics-text.ts'
 
 const BOUNDS = [0.001, 0.01, 0.1, 1]
 /** Characters that the text format must escape, or that a simple parser could take for the end of a label or a line. */

@@ -3,12 +3,12 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { containing, matches } from '#support/match.js'
-import { Browser, missingBrowser } from '../../support/browser.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { AUTH_FLAGS, Operator, enableUsers, fill } from '../inspect/support.js'
-import { DESKTOP, MARKUP, PHONE, click, fitsWidth, go, save, submit, textsOf } from './support.js'
+import { containing, matches } from '#support/match.ts'
+import { Browser, missingBrowser } from '../../support/browser.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { AUTH_FLAGS, Operator, enableUsers, fill } from '../inspect/support.ts'
+import { DESKTOP, MARKUP, PHONE, click, fitsWidth, go, save, submit, textsOf } from './support.ts'
 
 const BINARY = Buffer.from('/odd/\xff\x00"&key=#%41', 'latin1')
 

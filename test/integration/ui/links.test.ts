@@ -1,11 +1,11 @@
 // Broken links on the status page, from the members' /quorate/journal, and stalled disks, from their status.
 import t from 'tap'
-import type { GatewayClient } from '#src/api/ui/gateway.js'
-import { eventHistoryOf } from '#src/api/ui/journal.js'
-import { askStatus } from '#src/api/ui/members.js'
-import type { PageModel } from '#src/api/ui/page-model.js'
-import { problemsOf } from '#src/api/ui/problems.js'
-import { matches } from '#support/match.js'
+import type { GatewayClient } from '#src/api/ui/gateway.ts'
+import { eventHistoryOf } from '#src/api/ui/journal.ts'
+import { askStatus } from '#src/api/ui/members.ts'
+import type { PageModel } from '#src/api/ui/page-model.ts'
+import { problemsOf } from '#src/api/ui/problems.ts'
+import { matches } from '#support/match.ts'
 
 t.test('names broken links, but not those to a member that does not respond', async (t) => {
   const link = (id: string, works: boolean, dialError: string) => ({ id, urls: [`http://${id}`], works, dialError })

@@ -1,9 +1,9 @@
 // The addresses of the status page.
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
-import { type PageAddress, VIEWS, toUrlFragment, parseAddress } from '#src/api/ui/location.js'
-import { seededRandom } from '#support/base.js'
-import { matches } from '#support/match.js'
+import { type PageAddress, VIEWS, toUrlFragment, parseAddress } from '#src/api/ui/location.ts'
+import { seededRandom } from '#support/base.ts'
+import { matches } from '#support/match.ts'
 
 const random = seededRandom()
 const WORDS = [

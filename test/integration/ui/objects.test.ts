@@ -1,13 +1,13 @@
 // The details of a key in a real browser: revisions and their differences, Kubernetes objects, and masked Secrets.
 import t from 'tap'
-import { describeValue } from '#src/kubernetes/index.js'
-import { seededRandom } from '#support/base.js'
-import { compressed, framed, inCbor } from '#support/kubernetes.js'
-import { containing, matches } from '#support/match.js'
-import { Browser, missingBrowser } from '../../support/browser.js'
-import { Workbench } from '../../support/workbench.js'
-import { Operator } from '../inspect/support.js'
-import { DESKTOP, MARKUP, PHONE, click, fitsWidth, go, save, settled, textsOf } from './support.js'
+import { describeValue } from '#src/kubernetes/index.ts'
+import { seededRandom } from '#support/base.ts'
+import { compressed, framed, inCbor } from '#support/kubernetes.ts'
+import { containing, matches } from '#support/match.ts'
+import { Browser, missingBrowser } from '../../support/browser.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { Operator } from '../inspect/support.ts'
+import { DESKTOP, MARKUP, PHONE, click, fitsWidth, go, save, settled, textsOf } from './support.ts'
 
 /** Returns a protobuf field of bytes, below 16 KiB. */
 function field(number: number, ...parts: readonly (string | Buffer)[]): Buffer {

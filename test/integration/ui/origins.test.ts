@@ -1,13 +1,13 @@
 // What a real browser can do with a member: for the status page at each kind of address, and for a foreign page.
 import { request } from 'node:http'
 import t from 'tap'
-import { serve } from '#support/api/http.js'
-import { containing, matches } from '#support/match.js'
-import { Browser, missingBrowser } from '../../support/browser.js'
-import { type ClusterMember, SLOW_ELECTIONS } from '../../support/cluster.js'
-import { freePort } from '../../support/ports.js'
-import { Workbench } from '../../support/workbench.js'
-import { waitForDetails } from './support.js'
+import { serve } from '#support/api/http.ts'
+import { containing, matches } from '#support/match.ts'
+import { Browser, missingBrowser } from '../../support/browser.ts'
+import { type ClusterMember, SLOW_ELECTIONS } from '../../support/cluster.ts'
+import { freePort } from '../../support/ports.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { waitForDetails } from './support.ts'
 
 const NAME = 'other.test'
 const ALL = JSON.stringify({ key: 'AA==', range_end: 'AA==' })

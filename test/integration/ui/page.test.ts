@@ -1,15 +1,15 @@
 // The status page in a real browser: one cluster, whose first member serves it, under load, with a lost member, unusual
 // names and authentication.
 import t from 'tap'
-import { PROBLEMS } from '#src/api/status/problems.js'
-import { MANUAL } from '#src/api/ui/problems.js'
-import { containing, matches } from '#support/match.js'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import { bundledBuild } from '../cli/build.js'
-import { Browser, missingBrowser } from '../../support/browser.js'
-import { type ClusterMember, SLOW_ELECTIONS } from '../../support/cluster.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { PROBLEMS } from '#src/api/status/problems.ts'
+import { MANUAL } from '#src/api/ui/problems.ts'
+import { containing, matches } from '#support/match.ts'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.ts'
+import { bundledBuild } from '../cli/build.ts'
+import { Browser, missingBrowser } from '../../support/browser.ts'
+import { type ClusterMember, SLOW_ELECTIONS } from '../../support/cluster.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const ODD = '<img src=x onerror=window.hurt=1>'
 const base64 = (text: string): string => Buffer.from(text).toString('base64')

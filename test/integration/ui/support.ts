@@ -1,8 +1,8 @@
 // Helpers for the tests of the status page in a browser.
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Browser } from '../../support/browser.js'
-import { waitFor } from '../../support/wait.js'
+import type { Browser } from '../../support/browser.ts'
+import { waitFor } from '../../support/wait.ts'
 
 export const MARKUP = '<img src=x onerror=window.hurt=1>'
 export const DESKTOP = { width: 1024, height: 800 }

@@ -1,8 +1,8 @@
 // What the status page says about the quorum: with a witness, before a login, and without its own member.
 import t from 'tap'
-import { eventHistoryOf } from '#src/api/ui/journal.js'
-import type { PageModel } from '#src/api/ui/page-model.js'
-import { problemsOf } from '#src/api/ui/problems.js'
+import { eventHistoryOf } from '#src/api/ui/journal.ts'
+import type { PageModel } from '#src/api/ui/page-model.ts'
+import { problemsOf } from '#src/api/ui/problems.ts'
 
 interface Seen {
   /** State of the witness; undefined if the browser gets no report. */

@@ -1,10 +1,10 @@
 // The units and words of the status page and the commands.
 import t from 'tap'
-import { indentJson } from '#src/api/ui/indent-json.js'
-import * as pageKeys from '#src/api/ui/key-text.js'
-import * as page from '#src/api/ui/words.js'
-import { seededRandom } from '#support/base.js'
-import * as commandKeys from '#src/tools/cli/keys/text.js'
+import { indentJson } from '#src/api/ui/indent-json.ts'
+import * as pageKeys from '#src/api/ui/key-text.ts'
+import * as page from '#src/api/ui/words.ts'
+import { seededRandom } from '#support/base.ts'
+import * as commandKeys from '#src/tools/cli/keys/text.ts'
 
 t.test('sizes and durations get a fitting unit', async (t) => {
   t.same([0, 1023, 1536, 20_480, 2 ** 31].map(page.bytesText), ['0 bytes', '1,023 bytes', '1.5 KiB', '20 KiB', '2 GiB'])

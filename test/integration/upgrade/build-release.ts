@@ -2,10 +2,10 @@
 import { spawnSync, type SpawnSyncReturns } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { missing, repositoryRoot } from '../../support/repository.js'
+import { missing, repositoryRoot } from '../../support/repository.ts'
 
 /** Programs of releases, which all test files share. */
-const BUILT = join(repositoryRoot, 'dist-test/releases')
+const BUILT = join(repositoryRoot, '.reference/releases')
 const PROGRAM_FILES = ['bin', 'bundle', 'dist', 'node_modules', 'package.json']
 /** Types were checked when the commit was made. */
 const PRODUCT_ONLY = {

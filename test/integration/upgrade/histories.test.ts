@@ -5,14 +5,14 @@
 // Needs: etcd 3.7
 import { renameSync } from 'node:fs'
 import t, { type Test } from 'tap'
-import { matches } from '#support/match.js'
-import type { Cluster, ClusterMember, StartFlags } from '../../support/cluster.js'
-import type { RangeResponse } from '../../support/messages.js'
-import { quorateCommand } from '../../support/quorate-command.js'
-import { waitFor, waitForLog } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { buildRelease, cannotBuild } from './build-release.js'
-import { LAST_RELEASE } from './releases.js'
+import { matches } from '#support/match.ts'
+import type { Cluster, ClusterMember, StartFlags } from '../../support/cluster.ts'
+import type { RangeResponse } from '../../support/messages.ts'
+import { quorateCommand } from '../../support/quorate-command.ts'
+import { waitFor, waitForLog } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { buildRelease, cannotBuild } from './build-release.ts'
+import { LAST_RELEASE } from './releases.ts'
 
 const TODAY: StartFlags = { kind: 'quorate', mainPath: undefined }
 const STAYS_DOWN = /different origins: this cluster began empty in the place of another one/

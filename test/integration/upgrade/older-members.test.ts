@@ -2,14 +2,14 @@
 //
 // Runs: long
 import t, { type Test } from 'tap'
-import { OLDEST_PEER_RELEASE } from '#src/net/peer/release.js'
-import { matches } from '#support/match.js'
-import type { Cluster, ClusterMember } from '../../support/cluster.js'
-import type { LeaseGrantResponse, RangeResponse } from '../../support/messages.js'
-import { quorateCommand } from '../../support/quorate-command.js'
-import { waitFor, waitForLog } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { buildRelease, cannotBuild } from './build-release.js'
+import { OLDEST_PEER_RELEASE } from '#src/net/peer/release.ts'
+import { matches } from '#support/match.ts'
+import type { Cluster, ClusterMember } from '../../support/cluster.ts'
+import type { LeaseGrantResponse, RangeResponse } from '../../support/messages.ts'
+import { quorateCommand } from '../../support/quorate-command.ts'
+import { waitFor, waitForLog } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { buildRelease, cannotBuild } from './build-release.ts'
 
 const COMMIT = '407f43d'
 const REMEDY = `needs ${OLDEST_PEER_RELEASE} or later on all members: stop the older members, and start them with`

@@ -1,11 +1,11 @@
 // The steps of "Rolling restart" in docs/operating/upgrade.md.
-import type { ClusterState } from '#src/tools/cli/common/status-text.js'
-import type { Cluster, ClusterMember } from '../../support/cluster.js'
-import type { CommandResult } from '../../support/etcdctl.js'
-import { frequentCommand, quorateCommand } from '../../support/quorate-command.js'
-import { waitFor } from '../../support/wait.js'
-import type { Workbench } from '../../support/workbench.js'
-import type { Traffic } from './traffic.js'
+import type { ClusterState } from '#src/tools/cli/common/status-text.ts'
+import type { Cluster, ClusterMember } from '../../support/cluster.ts'
+import type { CommandResult } from '../../support/etcdctl.ts'
+import { frequentCommand, quorateCommand } from '../../support/quorate-command.ts'
+import { waitFor } from '../../support/wait.ts'
+import type { Workbench } from '../../support/workbench.ts'
+import type { Traffic } from './traffic.ts'
 
 const WRITES_PER_STAGE = 20
 

@@ -5,26 +5,26 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { seededRandom } from '#support/base.js'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import { type Cluster, type ClusterMember, STEADY_LEADER } from '../../support/cluster.js'
-import { GrpcClient } from '../../support/grpc-client.js'
+import { seededRandom } from '#support/base.ts'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.ts'
+import { type Cluster, type ClusterMember, STEADY_LEADER } from '../../support/cluster.ts'
+import { GrpcClient } from '../../support/grpc-client.ts'
 import type {
   LeaseGrantResponse,
   LeaseKeepAliveResponse,
   LeaseTimeToLiveResponse,
   RangeResponse,
-} from '../../support/messages.js'
-import { freePort } from '../../support/ports.js'
-import { frequentCommand } from '../../support/quorate-command.js'
-import { startSecureCluster } from '../../support/secure-cluster.js'
-import { waitFor, waitForLog } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { Archivers } from '../backup/archivers.js'
-import { buildRelease, cannotBuild } from './build-release.js'
-import { type Upgrade, healthyStatus, leaderLast, upgradeMember } from './operator.js'
-import { LAST_RELEASE } from './releases.js'
-import { Traffic } from './traffic.js'
+} from '../../support/messages.ts'
+import { freePort } from '../../support/ports.ts'
+import { frequentCommand } from '../../support/quorate-command.ts'
+import { startSecureCluster } from '../../support/secure-cluster.ts'
+import { waitFor, waitForLog } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { Archivers } from '../backup/archivers.ts'
+import { buildRelease, cannotBuild } from './build-release.ts'
+import { type Upgrade, healthyStatus, leaderLast, upgradeMember } from './operator.ts'
+import { LAST_RELEASE } from './releases.ts'
+import { Traffic } from './traffic.ts'
 
 /** Makes snapshots necessary soon. */
 const SHORT_LOG = ['--snapshot-count=100', '--experimental-snapshot-catchup-entries=20']

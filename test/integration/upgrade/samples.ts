@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { brotliDecompressSync } from 'node:zlib'
-import { repositoryRoot } from '../../support/repository.js'
+import { repositoryRoot } from '../../support/repository.ts'
 
 export const SAMPLES_DIRECTORY = join(repositoryRoot, 'test/integration/upgrade/testdata')
 /** An archive that is not sparse has 128 MB of preallocated log. */

@@ -6,9 +6,9 @@ import { readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { SignJWT } from 'jose'
 import t, { type Test } from 'tap'
-import { matches } from '#support/match.js'
-import { keysFlag } from '../encryption/secrets.js'
-import { GrpcClient } from '../../support/grpc-client.js'
+import { matches } from '#support/match.ts'
+import { keysFlag } from '../encryption/secrets.ts'
+import { GrpcClient } from '../../support/grpc-client.ts'
 import type {
   HashKVResponse,
   KeyValue,
@@ -16,12 +16,12 @@ import type {
   MemberListResponse,
   PutResponse,
   RangeResponse,
-} from '../../support/messages.js'
-import { frequentCommand } from '../../support/quorate-command.js'
-import { missing } from '../../support/repository.js'
-import { Workbench } from '../../support/workbench.js'
-import { RELEASES, type StoredValues } from './releases.js'
-import { unpack } from './samples.js'
+} from '../../support/messages.ts'
+import { frequentCommand } from '../../support/quorate-command.ts'
+import { missing } from '../../support/repository.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { RELEASES, type StoredValues } from './releases.ts'
+import { unpack } from './samples.ts'
 
 /** Two rounds, so that each new key is also overwritten. */
 const FEW_WRITES = 40

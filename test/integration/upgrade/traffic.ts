@@ -1,7 +1,7 @@
 // Clients that continue while their members are replaced.
-import type { Cluster, ClusterMember } from '../../support/cluster.js'
-import { CallFailure, type CallOptions, type Stream } from '../../support/grpc-client.js'
-import { type BackgroundWriter, Ledger, type Pair } from '../../support/ledger.js'
+import type { Cluster, ClusterMember } from '../../support/cluster.ts'
+import { CallFailure, type CallOptions, type Stream } from '../../support/grpc-client.ts'
+import { type BackgroundWriter, Ledger, type Pair } from '../../support/ledger.ts'
 import type {
   KeyValue,
   LeaseGrantResponse,
@@ -9,8 +9,8 @@ import type {
   PutResponse,
   RangeResponse,
   WatchResponse,
-} from '../../support/messages.js'
-import { delay, waitFor } from '../../support/wait.js'
+} from '../../support/messages.ts'
+import { delay, waitFor } from '../../support/wait.ts'
 
 const PAUSE_AFTER_FAILURE_MS = 50
 /** Writers slow down while a member or a command starts, which would otherwise compete with them for the processor. */

@@ -1,11 +1,11 @@
 // Tries the conditional writes of a real S3 server through the store of the witness.
 
 import type { Test } from 'tap'
-import { silentLogger } from '#src/env/index.js'
-import { S3WitnessStore } from '#src/s3/witness-store.js'
-import { rejects } from '#support/match.js'
-import { BUCKET, type ObjectStorage } from '../../support/object-storage.js'
-import { Workbench } from '../../support/workbench.js'
+import { silentLogger } from '#src/env/index.ts'
+import { S3WitnessStore } from '#src/s3/witness-store.ts'
+import { rejects } from '#support/match.ts'
+import { BUCKET, type ObjectStorage } from '../../support/object-storage.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const { signal } = new AbortController()
 

@@ -2,10 +2,10 @@
 
 import { join } from 'node:path'
 import t from 'tap'
-import { storageEnvironment } from '../../support/object-storage.js'
-import { freePort } from '../../support/ports.js'
-import { repositoryRoot } from '../../support/repository.js'
-import { Workbench } from '../../support/workbench.js'
+import { storageEnvironment } from '../../support/object-storage.ts'
+import { freePort } from '../../support/ports.ts'
+import { repositoryRoot } from '../../support/repository.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const WITNESS = 's3://bucket/prefix'
 

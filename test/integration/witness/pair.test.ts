@@ -2,13 +2,13 @@
 //
 // Needs: moto_server
 import t from 'tap'
-import { type ClusterMember, STEADY_LEADER } from '../../support/cluster.js'
-import { Ledger } from '../../support/ledger.js'
-import { ObjectStorage } from '../../support/object-storage.js'
-import { HANG_MS, waitFor } from '../../support/wait.js'
-import { WITNESS_FLAG, waitForWitness, waitProtected, warningsOfWitness } from '../../support/witness.js'
-import { Workbench } from '../../support/workbench.js'
-import { keysFlag } from '../encryption/secrets.js'
+import { type ClusterMember, STEADY_LEADER } from '../../support/cluster.ts'
+import { Ledger } from '../../support/ledger.ts'
+import { ObjectStorage } from '../../support/object-storage.ts'
+import { HANG_MS, waitFor } from '../../support/wait.ts'
+import { WITNESS_FLAG, waitForWitness, waitProtected, warningsOfWitness } from '../../support/witness.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { keysFlag } from '../encryption/secrets.ts'
 
 const workbench = new Workbench(t)
 const storage = await ObjectStorage.start(workbench)

@@ -6,14 +6,14 @@ import { type IncomingMessage, type ServerResponse, createServer } from 'node:ht
 import type { AddressInfo, Socket } from 'node:net'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { RateLimited, silentLogger } from '#src/env/index.js'
-import { systemResolver } from '#src/host/index.js'
-import { S3WitnessStore } from '#src/s3/witness-store.js'
-import { rejects } from '#support/match.js'
-import { ObjectStorage, missingObjectStorage, storageEnvironment } from '../../support/object-storage.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { acceptedConditions } from './conditions.js'
+import { RateLimited, silentLogger } from '#src/env/index.ts'
+import { systemResolver } from '#src/host/index.ts'
+import { S3WitnessStore } from '#src/s3/witness-store.ts'
+import { rejects } from '#support/match.ts'
+import { ObjectStorage, missingObjectStorage, storageEnvironment } from '../../support/object-storage.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { acceptedConditions } from './conditions.ts'
 
 type Answer = (response: ServerResponse, request: IncomingMessage) => unknown
 

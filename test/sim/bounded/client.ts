@@ -1,6 +1,6 @@
 // Calls the services of a member as a transport does: it encodes small responses at once, and pulls large ones once in
 // a turn. It counts the bytes and decodes nothing.
-import { SourceReader } from '#src/api/invoker/index.js'
+import { SourceReader } from '#src/api/invoker/index.ts'
 import {
   ANONYMOUS,
   type Clock,
@@ -9,7 +9,7 @@ import {
   type Service,
   type Status,
   type StreamHandler,
-} from '#src/env/index.js'
+} from '#src/env/index.ts'
 
 const CALL = { metadata: { get: () => undefined }, peer: 'client', deadlineMs: undefined }
 

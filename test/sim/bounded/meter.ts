@@ -3,8 +3,8 @@
 //   items   visits of index records, and elements that JavaScript's iterators and whole-array methods go through
 //   bytes   bytes copied into typed arrays
 //   reads   blocking reads of rows
-import type { HandClock } from '#support/env.js'
-import { KeyRecord } from '#src/core/mvcc/keys/key-record.js'
+import type { HandClock } from '#support/env.ts'
+import { KeyRecord } from '#src/core/mvcc/keys/key-record.ts'
 
 export interface Work {
   items: number

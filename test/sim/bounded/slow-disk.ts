@@ -1,7 +1,7 @@
 // A backend in memory whose every read of revisions takes as long as on a cloud volume.
-import type { BackendRow, BackendSlice, BackendView, Bucket, Clock } from '#src/env/index.js'
-import { MemoryBackend } from '#support/core/mvcc.js'
-import { MS_PER_READ, type Meter } from './meter.js'
+import type { BackendRow, BackendSlice, BackendView, Bucket, Clock } from '#src/env/index.ts'
+import { MemoryBackend } from '#support/core/mvcc.ts'
+import { MS_PER_READ, type Meter } from './meter.ts'
 
 export class SlowDisk extends MemoryBackend {
   readonly #clock: Clock

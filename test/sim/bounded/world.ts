@@ -1,16 +1,16 @@
 // One member with a large store on a slow disk, and the huge requests that clients can send it.
-import { type CompareFields, make, op, request, txnRequest } from '#support/core/apply.js'
-import type { Key, LeaseId } from '#src/base/index.js'
-import { type SeededRandom, seededRandom } from '#support/base.js'
-import { MEMBER } from '#src/env/index.js'
-import { MemoryDirectories } from '#support/member/snapshot.js'
-import { etcdserverpb as pb, quoratepb } from '#src/proto/index.js'
-import { HealthState, createServices, inspectService } from '#src/api/grpc/index.js'
-import { CallSamples, activityReporter } from '#src/telemetry/activity/index.js'
-import { type ClusterNode, SimCluster } from '../cluster/cluster.js'
-import { type OpenStream, SimClient } from './client.js'
-import { Meter } from './meter.js'
-import { SlowDisk } from './slow-disk.js'
+import { type CompareFields, make, op, request, txnRequest } from '#support/core/apply.ts'
+import type { Key, LeaseId } from '#src/base/index.ts'
+import { type SeededRandom, seededRandom } from '#support/base.ts'
+import { MEMBER } from '#src/env/index.ts'
+import { MemoryDirectories } from '#support/member/snapshot.ts'
+import { etcdserverpb as pb, quoratepb } from '#src/proto/index.ts'
+import { HealthState, createServices, inspectService } from '#src/api/grpc/index.ts'
+import { CallSamples, activityReporter } from '#src/telemetry/activity/index.ts'
+import { type ClusterNode, SimCluster } from '../cluster/cluster.ts'
+import { type OpenStream, SimClient } from './client.ts'
+import { Meter } from './meter.ts'
+import { SlowDisk } from './slow-disk.ts'
 
 /**
  * Small keys under `k/`, all on one lease; large values under `large/`; leases without keys; watchers of one stream.

@@ -3,7 +3,7 @@
 // `HandClock` spends two iterations of the real event loop on each timer. This queue runs many events in one,
 // each in an immediate of its own: Node.js drains promises and ticks between them.
 
-import type { Clock, Timer } from '#src/env/index.js'
+import type { Clock, Timer } from '#src/env/index.ts'
 
 interface Event {
   readonly dueMs: number

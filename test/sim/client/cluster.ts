@@ -1,22 +1,22 @@
 // Three real servers, in memory and on simulated time. Only the disk, the peer links, the
 // signatures of tokens and the hashes of passwords are replaced.
 
-import { Membership } from '#src/core/apply/index.js'
-import { RowList } from '#support/core/mvcc.js'
-import type { AuthTokenProvider } from '#src/core/auth/index.js'
-import { EMPTY_BYTES } from '#src/base/index.js'
-import type { SeededRandom } from '#support/base.js'
-import type { LocalChannel } from '#src/api/invoker/index.js'
-import { InProcessNetwork } from '#src/server/embed/in-process-network.js'
-import { type Backend, type BackendRow, type Bucket, silentLogger } from '#src/env/index.js'
-import { type LoginParts, type Member, createRestoredLog } from '#src/member/index.js'
-import { appliedRows } from '#support/member/snapshot.js'
-import { MemoryLogProvider } from '#support/member.js'
-import { MemoryDisk, MemoryStores } from '#src/storage/index.js'
-import type { StateStorage } from '#src/server/index.js'
-import { type SimServer, bootstrapFlags, createServer, peerUrl } from '../cluster/server.js'
-import { ProcessClock, type Timeline } from './clock.js'
-import type { Truth } from './truth.js'
+import { Membership } from '#src/core/apply/index.ts'
+import { RowList } from '#support/core/mvcc.ts'
+import type { AuthTokenProvider } from '#src/core/auth/index.ts'
+import { EMPTY_BYTES } from '#src/base/index.ts'
+import type { SeededRandom } from '#support/base.ts'
+import type { LocalChannel } from '#src/api/invoker/index.ts'
+import { InProcessNetwork } from '#src/server/embed/in-process-network.ts'
+import { type Backend, type BackendRow, type Bucket, silentLogger } from '#src/env/index.ts'
+import { type LoginParts, type Member, createRestoredLog } from '#src/member/index.ts'
+import { appliedRows } from '#support/member/snapshot.ts'
+import { MemoryLogProvider } from '#support/member.ts'
+import { MemoryDisk, MemoryStores } from '#src/storage/index.ts'
+import type { StateStorage } from '#src/server/index.ts'
+import { type SimServer, bootstrapFlags, createServer, peerUrl } from '../cluster/server.ts'
+import { ProcessClock, type Timeline } from './clock.ts'
+import type { Truth } from './truth.ts'
 
 export const NAMES = ['a', 'b', 'c']
 const HEARTBEAT_MS = 250

@@ -2,9 +2,9 @@
 // how often it took effect: once after a success, at most once after an unknown outcome, and never after another
 // failure.
 
-import type { Atomic, EtcdClient } from '#src/index.js'
-import { type Scene, checkError, repeat } from './scene.js'
-import type { Written } from './truth.js'
+import type { Atomic, EtcdClient } from '#src/index.ts'
+import { type Scene, checkError, repeat } from './scene.ts'
+import type { Written } from './truth.ts'
 
 export const JOBS = 'commits/jobs/'
 /** Prefix with more keys than a transaction may compare. */

@@ -2,9 +2,9 @@
 // worker thread, for the reason in `sweep.ts`, and posts the unexpected outcomes of each step.
 
 import { parentPort } from 'node:worker_threads'
-import { etcdErrorFromCode } from '#src/client/index.js'
-import { errors } from '#src/proto/index.js'
-import { type Program, type Stage, onStage } from './stage.js'
+import { etcdErrorFromCode } from '#src/client/index.ts'
+import { errors } from '#src/proto/index.ts'
+import { type Program, type Stage, onStage } from './stage.ts'
 
 type Name = keyof typeof errors
 const ALL = Object.keys(errors) as Name[]

@@ -3,9 +3,9 @@
 // A program holds a lock from the moment it gets it until its signal aborts. Its key must be the oldest of the queue
 // for all that time. Only an operator or a restore may take the key away first, and then the signal must follow.
 
-import type { EtcdClient, Lease, Lock } from '#src/index.js'
-import { Planned, type Scene, checkError, repeat } from './scene.js'
-import type { Written } from './truth.js'
+import type { EtcdClient, Lease, Lock } from '#src/index.ts'
+import { Planned, type Scene, checkError, repeat } from './scene.ts'
+import type { Written } from './truth.ts'
 
 export const QUEUES = ['queue/a', 'queue/b']
 const EXPECTED = /already has or awaits|is gone|lease not found|not leader|restored/

@@ -7,10 +7,10 @@
 //
 // A restore takes a key away unnoticed, so work that was campaigned for before one is exempt from the first three.
 
-import { EtcdError, type Link } from '#src/client/index.js'
-import type { ClientEvent, EtcdClient, Leadership } from '#src/index.js'
-import { ProcessClock } from './clock.js'
-import { type Scene, checkError } from './scene.js'
+import { EtcdError, type Link } from '#src/client/index.ts'
+import type { ClientEvent, EtcdClient, Leadership } from '#src/index.ts'
+import { ProcessClock } from './clock.ts'
+import { type Scene, checkError } from './scene.ts'
 
 const PREFIX = 'leads/jobs/'
 const NAME = 'billing'

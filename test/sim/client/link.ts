@@ -9,8 +9,8 @@
 // Canceling a unary call does not stop its request. The messages of a stream keep their order. A link with too many open
 // streams takes no further call.
 
-import type { SeededRandom } from '#support/base.js'
-import { CallFailed, type LocalCallOptions, type LocalClientStream } from '#src/api/invoker/index.js'
+import type { SeededRandom } from '#support/base.ts'
+import { CallFailed, type LocalCallOptions, type LocalClientStream } from '#src/api/invoker/index.ts'
 import {
   EtcdError,
   type Link,
@@ -19,11 +19,11 @@ import {
   NotSent,
   type ServiceName,
   etcdErrorFromCode,
-} from '#src/client/index.js'
-import { type Caller, Code, type Codec } from '#src/env/index.js'
-import { etcdserverpb } from '#src/proto/index.js'
-import type { Timeline } from './clock.js'
-import { type Cluster, NAMES, type Node } from './cluster.js'
+} from '#src/client/index.ts'
+import { type Caller, Code, type Codec } from '#src/env/index.ts'
+import { etcdserverpb } from '#src/proto/index.ts'
+import type { Timeline } from './clock.ts'
+import { type Cluster, NAMES, type Node } from './cluster.ts'
 
 /** Enough for the watch session and the renewals. */
 const STREAMS_MAX = 4

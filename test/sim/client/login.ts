@@ -10,7 +10,7 @@ import {
   etcdErrorFromCode,
   createCallFailure,
   statusOf,
-} from '#src/client/index.js'
+} from '#src/client/index.ts'
 
 type Channel = Pick<GrpcChannel, 'unary' | 'open'>
 

@@ -1,9 +1,9 @@
 // Planted mistakes that the simulation must find. Each one makes the links of all clients behave as a faulty client
 // would.
 
-import { EtcdError, type Link } from '#src/client/index.js'
-import { etcdserverpb, mvccpb } from '#src/proto/index.js'
-import type { Mistake } from './world.js'
+import { EtcdError, type Link } from '#src/client/index.ts'
+import { etcdserverpb, mvccpb } from '#src/proto/index.ts'
+import type { Mistake } from './world.ts'
 
 const { RangeRequest, RangeResponse, TxnRequest, TxnResponse, WatchResponse } = etcdserverpb
 

@@ -1,13 +1,13 @@
 // The operator of the simulated cluster: writes the data that programs follow, and causes all faults but those of
 // single messages. Each run draws its own subset of the faults, so that the frequent ones do not hide the others.
 
-import type { BackendRow } from '#src/env/index.js'
-import type { EtcdClient } from '#src/index.js'
-import type { Cluster } from './cluster.js'
-import { JOBS, STOCK } from './committers.js'
-import type { Holders } from './holders.js'
-import { type Scene, repeat } from './scene.js'
-import { CONFIG } from './viewers.js'
+import type { BackendRow } from '#src/env/index.ts'
+import type { EtcdClient } from '#src/index.ts'
+import type { Cluster } from './cluster.ts'
+import { JOBS, STOCK } from './committers.ts'
+import type { Holders } from './holders.ts'
+import { type Scene, repeat } from './scene.ts'
+import { CONFIG } from './viewers.ts'
 
 export const USER = { name: 'app', password: 'secret' }
 const FIRST_TOKEN = 'first'

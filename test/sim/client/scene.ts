@@ -1,9 +1,9 @@
 // Parts of a run that all simulated programs share.
 
-import type { SeededRandom } from '#support/base.js'
-import { EtcdError } from '#src/client/index.js'
-import type { Timeline } from './clock.js'
-import type { Truth } from './truth.js'
+import type { SeededRandom } from '#support/base.ts'
+import { EtcdError } from '#src/client/index.ts'
+import type { Timeline } from './clock.ts'
+import type { Truth } from './truth.ts'
 
 export interface Scene {
   readonly timeline: Timeline

@@ -1,13 +1,13 @@
 // A healthy simulated cluster for tests with a script, and clients with one endpoint whose calls the test can replace.
 
-import { seededRandom } from '#support/base.js'
-import { type Link, LinkedClient, ServerChannel } from '#src/client/index.js'
-import { MEMBER } from '#src/env/index.js'
-import type { ReportEvent } from '#src/index.js'
-import { ProcessClock, Timeline } from './clock.js'
-import { Cluster } from './cluster.js'
-import { Network, SimLink } from './link.js'
-import { Truth } from './truth.js'
+import { seededRandom } from '#support/base.ts'
+import { type Link, LinkedClient, ServerChannel } from '#src/client/index.ts'
+import { MEMBER } from '#src/env/index.ts'
+import type { ReportEvent } from '#src/index.ts'
+import { ProcessClock, Timeline } from './clock.ts'
+import { Cluster } from './cluster.ts'
+import { Network, SimLink } from './link.ts'
+import { Truth } from './truth.ts'
 
 export interface Program {
   readonly client: LinkedClient

@@ -2,8 +2,8 @@
 // and take the errors that simulated programs leave unhandled on purpose.
 
 import { Worker, isMainThread, parentPort, workerData } from 'node:worker_threads'
-import { MISTAKES } from './mistakes.js'
-import { World } from './world.js'
+import { MISTAKES } from './mistakes.ts'
+import { World } from './world.ts'
 
 export interface Order {
   readonly seeds: readonly number[]

@@ -1,8 +1,8 @@
 // History of the store as the members apply it, and the violations that a run has found. Programs compare their view
 // with it.
 
-import type { StoredChange } from '#src/core/mvcc/change.js'
-import { mvccpb } from '#src/proto/index.js'
+import type { StoredChange } from '#src/core/mvcc/change.ts'
+import { mvccpb } from '#src/proto/index.ts'
 
 export interface Written {
   readonly type: 'put' | 'delete'

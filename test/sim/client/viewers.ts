@@ -1,9 +1,9 @@
 // Programs that follow the store: a map, a watch and an observer of an election for each client.
 
-import { type EtcdClient, EtcdError, type KeyValue, type LiveMap } from '#src/index.js'
-import { QUEUES } from './holders.js'
-import { Planned, type Scene, checkError } from './scene.js'
-import { type Written, latin1 } from './truth.js'
+import { type EtcdClient, EtcdError, type KeyValue, type LiveMap } from '#src/index.ts'
+import { QUEUES } from './holders.ts'
+import { Planned, type Scene, checkError } from './scene.ts'
+import { type Written, latin1 } from './truth.ts'
 
 export const CONFIG = 'config/'
 

@@ -7,21 +7,21 @@
 //      the link is slow, the password changes, or a withdrawal arrives late.
 //   4. The programs end, and the clients close while they join a queue. No key, watcher, stream or timer may be left.
 
-import { seededRandom } from '#support/base.js'
-import { type Link, LinkedClient, ServerChannel } from '#src/client/index.js'
-import { MEMBER } from '#src/env/index.js'
-import type { ClientEvent, EtcdClient } from '#src/index.js'
-import { ProcessClock, Timeline } from './clock.js'
-import { Cluster, ELECTION_MS, NAMES } from './cluster.js'
-import { Committers } from './committers.js'
-import { Holders, QUEUES } from './holders.js'
-import { type Connect, Leaders } from './leaders.js'
-import { Network, SimLink } from './link.js'
-import { loggedIn } from './login.js'
-import { Operator, USER } from './operator.js'
-import { Planned, type Scene } from './scene.js'
-import { Truth } from './truth.js'
-import { CONFIG, Viewer } from './viewers.js'
+import { seededRandom } from '#support/base.ts'
+import { type Link, LinkedClient, ServerChannel } from '#src/client/index.ts'
+import { MEMBER } from '#src/env/index.ts'
+import type { ClientEvent, EtcdClient } from '#src/index.ts'
+import { ProcessClock, Timeline } from './clock.ts'
+import { Cluster, ELECTION_MS, NAMES } from './cluster.ts'
+import { Committers } from './committers.ts'
+import { Holders, QUEUES } from './holders.ts'
+import { type Connect, Leaders } from './leaders.ts'
+import { Network, SimLink } from './link.ts'
+import { loggedIn } from './login.ts'
+import { Operator, USER } from './operator.ts'
+import { Planned, type Scene } from './scene.ts'
+import { Truth } from './truth.ts'
+import { CONFIG, Viewer } from './viewers.ts'
 
 const FAULTS_MS = 5_000
 /** Time to recover from the faults. A stream that went silent takes 20 s to notice. */

@@ -2,11 +2,11 @@
 //
 // Runs: quick, computing
 import t from 'tap'
-import { ANONYMOUS, type Caller, MEMBER } from '#src/env/index.js'
-import { etcdserverpb as pb } from '#src/proto/index.js'
-import { bytes, make } from '#support/api/grpc.js'
-import { proposeAsMember } from '#support/member.js'
-import { SimCluster } from './cluster.js'
+import { ANONYMOUS, type Caller, MEMBER } from '#src/env/index.ts'
+import { etcdserverpb as pb } from '#src/proto/index.ts'
+import { bytes, make } from '#support/api/grpc.ts'
+import { proposeAsMember } from '#support/member.ts'
+import { SimCluster } from './cluster.ts'
 
 type Fields = Partial<pb.InternalRaftRequest>
 const put = (): Fields => ({ put: make(pb.PutRequest, { key: bytes('k') }) })

@@ -2,11 +2,11 @@
 //
 // Runs: quick, long, computing
 import t from 'tap'
-import { MEMBER } from '#src/env/index.js'
-import { errors, etcdserverpb } from '#src/proto/index.js'
-import { compactionRequest } from '#src/member/requests.js'
-import { Told, proposeAsMember } from '#support/member.js'
-import { type ClusterNode, SimCluster } from './cluster.js'
+import { MEMBER } from '#src/env/index.ts'
+import { errors, etcdserverpb } from '#src/proto/index.ts'
+import { compactionRequest } from '#src/member/requests.ts'
+import { Told, proposeAsMember } from '#support/member.ts'
+import { type ClusterNode, SimCluster } from './cluster.ts'
 
 const put = ({ member }: ClusterNode, name: string, valueBytes: number): Told => {
   const request = new etcdserverpb.InternalRaftRequest()

@@ -1,15 +1,15 @@
 // A cluster in one process: membership changes and queries between members.
 //
 // Runs: quick, long, computing
-import { ANONYMOUS, MEMBER } from '#src/env/index.js'
+import { ANONYMOUS, MEMBER } from '#src/env/index.ts'
 import t from 'tap'
-import type { LeaseId, MemberId } from '#src/base/index.js'
-import { errors, etcdserverpb, raftpb } from '#src/proto/index.js'
-import type { MembersOutcome } from '#src/member/api.js'
-import { matches, rejects } from '#support/match.js'
-import { Told, proposeAsMember } from '#support/member.js'
-import { type ClusterNode, type ClusterSettings, SimCluster } from './cluster.js'
-import { bootstrapFlags } from './server.js'
+import type { LeaseId, MemberId } from '#src/base/index.ts'
+import { errors, etcdserverpb, raftpb } from '#src/proto/index.ts'
+import type { MembersOutcome } from '#src/member/api.ts'
+import { matches, rejects } from '#support/match.ts'
+import { Told, proposeAsMember } from '#support/member.ts'
+import { type ClusterNode, type ClusterSettings, SimCluster } from './cluster.ts'
+import { bootstrapFlags } from './server.ts'
 
 const booted = async (names: readonly string[], settings: ClusterSettings = {}) => {
   const cluster = new SimCluster(settings)

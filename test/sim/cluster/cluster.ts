@@ -1,9 +1,9 @@
 // A cluster of real servers in one process, with a simulated network and a common clock. Messages arrive in the next
 // turn or later, or are dropped.
 
-import { type MemberId, hexId } from '#src/base/index.js'
-import { seededRandom } from '#support/base.js'
-import { MemoryBackend } from '#support/core/mvcc.js'
+import { type MemberId, hexId } from '#src/base/index.ts'
+import { seededRandom } from '#support/base.ts'
+import { MemoryBackend } from '#support/core/mvcc.ts'
 import {
   type BackendDirectories,
   MEMBER,
@@ -14,15 +14,15 @@ import {
   type Service,
   type IncomingSnapshotWriter,
   type UnaryCall,
-} from '#src/env/index.js'
-import { HandClock } from '#support/env.js'
-import { MemoryDirectories } from '#support/member/snapshot.js'
-import { LogLines, MemoryLogProvider } from '#support/member.js'
-import type { RaftNetwork } from '#src/net/index.js'
-import { encodeMemberJson, type raftpb } from '#src/proto/index.js'
-import type { PeerHttpGet } from '#src/server/bootstrap/existing-cluster.js'
-import type { ProcessPeers } from '#src/server/index.js'
-import { type Host, type ServerSettings, type SimServer, bootstrapFlags, createServer, peerUrl } from './server.js'
+} from '#src/env/index.ts'
+import { HandClock } from '#support/env.ts'
+import { MemoryDirectories } from '#support/member/snapshot.ts'
+import { LogLines, MemoryLogProvider } from '#support/member.ts'
+import type { RaftNetwork } from '#src/net/index.ts'
+import { encodeMemberJson, type raftpb } from '#src/proto/index.ts'
+import type { PeerHttpGet } from '#src/server/bootstrap/existing-cluster.ts'
+import type { ProcessPeers } from '#src/server/index.ts'
+import { type Host, type ServerSettings, type SimServer, bootstrapFlags, createServer, peerUrl } from './server.ts'
 
 /** Tests expect changes in the backend within a few heartbeats, and their fixed seeds depend on this interval. */
 const BATCH_INTERVAL = '--backend-batch-interval=100ms'

@@ -2,8 +2,8 @@
 //
 // Runs: quick, computing
 import t from 'tap'
-import type { MeasuredDiskSpace } from '#src/member/space-guard.js'
-import { SimCluster } from './cluster.js'
+import type { MeasuredDiskSpace } from '#src/member/space-guard.ts'
+import { SimCluster } from './cluster.ts'
 
 t.test('a defragmentation repeats the snapshot that was skipped', async (t) => {
   let [isContested, attempts] = [true, 0]

@@ -2,17 +2,17 @@
 //
 // Runs: quick, long, computing
 import t from 'tap'
-import type { LeaseId } from '#src/base/index.js'
-import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
-import { CallFailed, Invoker, type LocalCallOptions, LocalChannel } from '#src/api/invoker/index.js'
-import { MEMBER, type ServerCall } from '#src/env/index.js'
-import { createRevisionOf, etcdserverpb, keyOfKeyValue, v3electionpb, v3lockpb } from '#src/proto/index.js'
-import { errors } from '#src/api/grpc/error-catalogue.js'
-import { HealthState } from '#src/api/grpc/health.js'
-import { RequestGate } from '#src/api/grpc/request-gate.js'
-import { coordinationServices, createServices } from '#src/api/grpc/services.js'
-import { bytes, make } from '#support/api/grpc.js'
-import { type ClusterNode, SimCluster } from './cluster.js'
+import type { LeaseId } from '#src/base/index.ts'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.ts'
+import { CallFailed, Invoker, type LocalCallOptions, LocalChannel } from '#src/api/invoker/index.ts'
+import { MEMBER, type ServerCall } from '#src/env/index.ts'
+import { createRevisionOf, etcdserverpb, keyOfKeyValue, v3electionpb, v3lockpb } from '#src/proto/index.ts'
+import { errors } from '#src/api/grpc/error-catalogue.ts'
+import { HealthState } from '#src/api/grpc/health.ts'
+import { RequestGate } from '#src/api/grpc/request-gate.ts'
+import { coordinationServices, createServices } from '#src/api/grpc/services.ts'
+import { bytes, make } from '#support/api/grpc.ts'
+import { type ClusterNode, SimCluster } from './cluster.ts'
 
 const { KVService, LeaseService } = etcdserverpb
 const { LockService } = v3lockpb

@@ -2,9 +2,9 @@
 //
 // Runs: quick, long, computing
 import t from 'tap'
-import { MEMBER, sleep } from '#src/env/index.js'
-import { errors, etcdserverpb, messageOf } from '#src/proto/index.js'
-import { type ClusterNode, SimCluster } from './cluster.js'
+import { MEMBER, sleep } from '#src/env/index.ts'
+import { errors, etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { type ClusterNode, SimCluster } from './cluster.ts'
 
 async function booted(limit: string) {
   const cluster = new SimCluster({ flags: [`--quorate-memory-limit=${limit}`] })

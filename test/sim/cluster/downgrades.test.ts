@@ -2,15 +2,15 @@
 //
 // Runs: quick, long, computing
 import t from 'tap'
-import type { MemberId } from '#src/base/index.js'
-import { silentLogger } from '#src/env/index.js'
-import { errors } from '#src/proto/index.js'
-import type { DowngradeApi, DowngradeOutcome } from '#src/member/api.js'
-import { Downgrades } from '#src/member/cluster/downgrades.js'
-import { downgradeRequest } from '#src/member/requests.js'
-import { HandClock } from '#support/env.js'
-import { proposeAsMember } from '#support/member.js'
-import { type ClusterNode, SimCluster } from './cluster.js'
+import type { MemberId } from '#src/base/index.ts'
+import { silentLogger } from '#src/env/index.ts'
+import { errors } from '#src/proto/index.ts'
+import type { DowngradeApi, DowngradeOutcome } from '#src/member/api.ts'
+import { Downgrades } from '#src/member/cluster/downgrades.ts'
+import { downgradeRequest } from '#src/member/requests.ts'
+import { HandClock } from '#support/env.ts'
+import { proposeAsMember } from '#support/member.ts'
+import { type ClusterNode, SimCluster } from './cluster.ts'
 
 /** The leader checks versions every 4 s and the end of a downgrade every 5 s; their effects take a moment more. */
 const VERSIONS_LOOKED_AT_MS = 4200

@@ -3,12 +3,12 @@
 //
 // Runs: quick, computing
 import t from 'tap'
-import { Code } from '#src/env/index.js'
-import { clusterVersionRequest } from '#src/member/requests.js'
-import { authpb, errors, type etcdserverpb } from '#src/proto/index.js'
-import { account, op, request } from '#support/core/apply.js'
-import { Told, proposeAsMember } from '#support/member.js'
-import { SimCluster } from './cluster.js'
+import { Code } from '#src/env/index.ts'
+import { clusterVersionRequest } from '#src/member/requests.ts'
+import { authpb, errors, type etcdserverpb } from '#src/proto/index.ts'
+import { account, op, request } from '#support/core/apply.ts'
+import { Told, proposeAsMember } from '#support/member.ts'
+import { SimCluster } from './cluster.ts'
 
 const LAG_MS = 600
 const FULL = { code: Code.resourceExhausted, message: 'no room for new keys' }

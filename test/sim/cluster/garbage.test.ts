@@ -2,10 +2,10 @@
 //
 // Runs: quick, computing
 import t from 'tap'
-import { etcdserverpb as pb } from '#src/proto/index.js'
-import { bytes, make } from '#support/api/grpc.js'
-import { planTextFile, proposeAsMember } from '#support/member.js'
-import { SimCluster } from './cluster.js'
+import { etcdserverpb as pb } from '#src/proto/index.ts'
+import { bytes, make } from '#support/api/grpc.ts'
+import { planTextFile, proposeAsMember } from '#support/member.ts'
+import { SimCluster } from './cluster.ts'
 
 t.test("a client's snapshot bounds the garbage of the process for each large value", async (t) => {
   const cluster = new SimCluster({ parts: { planDatabaseFile: planTextFile } })

@@ -2,12 +2,12 @@
 // twice.
 //
 // Runs: quick, long, computing
-import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
-import { MEMBER } from '#src/env/index.js'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.ts'
+import { MEMBER } from '#src/env/index.ts'
 import t from 'tap'
-import { NO_INDEX, NO_TERM, keyOf } from '#src/base/index.js'
-import { errors, etcdserverpb, raftpb } from '#src/proto/index.js'
-import { type ClusterNode, SimCluster } from './cluster.js'
+import { NO_INDEX, NO_TERM, keyOf } from '#src/base/index.ts'
+import { errors, etcdserverpb, raftpb } from '#src/proto/index.ts'
+import { type ClusterNode, SimCluster } from './cluster.ts'
 
 t.setTimeout(0)
 

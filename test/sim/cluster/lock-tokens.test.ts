@@ -3,16 +3,16 @@
 // Runs: quick, long, computing
 import assert from 'node:assert/strict'
 import t from 'tap'
-import { CallFailed, type MethodDescriptor } from '#src/api/invoker/index.js'
-import type { LeaseId } from '#src/base/index.js'
-import { openJwtTokens } from '#src/core/auth/tokens/jwt-tokens.js'
-import { type ServerCall, silentLogger } from '#src/env/index.js'
-import type { MemberParts } from '#src/member/index.js'
-import { authpb, etcdserverpb as pb, v3electionpb, v3lockpb } from '#src/proto/index.js'
-import { bytes, make } from '#support/api/grpc.js'
-import { matches } from '#support/match.js'
-import { proposeAsMember } from '#support/member.js'
-import { SimCluster } from './cluster.js'
+import { CallFailed, type MethodDescriptor } from '#src/api/invoker/index.ts'
+import type { LeaseId } from '#src/base/index.ts'
+import { openJwtTokens } from '#src/core/auth/tokens/jwt-tokens.ts'
+import { type ServerCall, silentLogger } from '#src/env/index.ts'
+import type { MemberParts } from '#src/member/index.ts'
+import { authpb, etcdserverpb as pb, v3electionpb, v3lockpb } from '#src/proto/index.ts'
+import { bytes, make } from '#support/api/grpc.ts'
+import { matches } from '#support/match.ts'
+import { proposeAsMember } from '#support/member.ts'
+import { SimCluster } from './cluster.ts'
 
 const TOKEN_SECONDS = 5
 const QUEUE = { key: bytes('m/'), rangeEnd: bytes('m0') }

@@ -3,17 +3,17 @@
 //
 // Runs: quick, long, computing
 import t from 'tap'
-import { addUser, enableAuth, grantRole } from '#src/core/auth/index.js'
-import { EMPTY_BYTES as NOTHING, type MemberId } from '#src/base/index.js'
-import { MEMBER } from '#src/env/index.js'
-import { MemoryBackend } from '#support/core/mvcc.js'
-import { matches, rejects } from '#support/match.js'
-import { errors, etcdserverpb } from '#src/proto/index.js'
-import { clusterVersionRequest, compactionRequest, noSpaceAlarmRequest, publishRequest } from '#src/member/requests.js'
-import { MemoryDirectories } from '#support/member/snapshot.js'
-import { MemoryLog, MemoryLogProvider, Told, proposeAsMember } from '#support/member.js'
-import { SimCluster } from './cluster.js'
-import { type ServerSettings, bootstrapFlags } from './server.js'
+import { addUser, enableAuth, grantRole } from '#src/core/auth/index.ts'
+import { EMPTY_BYTES as NOTHING, type MemberId } from '#src/base/index.ts'
+import { MEMBER } from '#src/env/index.ts'
+import { MemoryBackend } from '#support/core/mvcc.ts'
+import { matches, rejects } from '#support/match.ts'
+import { errors, etcdserverpb } from '#src/proto/index.ts'
+import { clusterVersionRequest, compactionRequest, noSpaceAlarmRequest, publishRequest } from '#src/member/requests.ts'
+import { MemoryDirectories } from '#support/member/snapshot.ts'
+import { MemoryLog, MemoryLogProvider, Told, proposeAsMember } from '#support/member.ts'
+import { SimCluster } from './cluster.ts'
+import { type ServerSettings, bootstrapFlags } from './server.ts'
 
 /** Holds appends from the first request on; the vote and the empty entry before it are durable. */
 const holdRequests = (log: MemoryLog): void => {

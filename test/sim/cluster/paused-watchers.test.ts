@@ -2,14 +2,14 @@
 //
 // Runs: quick, long, computing
 import t from 'tap'
-import { COMPACTION_POSTPONE_MS } from '#src/core/mvcc/compaction/postponed-compactions.js'
-import { MEMBER } from '#src/env/index.js'
-import type { MeasuredDiskSpace } from '#src/member/space-guard.js'
-import { etcdserverpb as pb } from '#src/proto/index.js'
-import { bytes, make } from '#support/api/grpc.js'
-import { createRequest, readEvent, TestSink } from '#support/core/mvcc/watch.js'
-import { proposeAsMember } from '#support/member.js'
-import { type ClusterNode, type ClusterSettings, SimCluster } from './cluster.js'
+import { COMPACTION_POSTPONE_MS } from '#src/core/mvcc/compaction/postponed-compactions.ts'
+import { MEMBER } from '#src/env/index.ts'
+import type { MeasuredDiskSpace } from '#src/member/space-guard.ts'
+import { etcdserverpb as pb } from '#src/proto/index.ts'
+import { bytes, make } from '#support/api/grpc.ts'
+import { createRequest, readEvent, TestSink } from '#support/core/mvcc/watch.ts'
+import { proposeAsMember } from '#support/member.ts'
+import { type ClusterNode, type ClusterSettings, SimCluster } from './cluster.ts'
 
 const PUTS = 20
 const VALUE_BYTES = 50_000

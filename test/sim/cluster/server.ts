@@ -2,13 +2,13 @@
 // that they can look at the recovered state, or hold the log, before consensus starts.
 
 import assert from 'node:assert'
-import { EMPTY_BYTES } from '#src/base/index.js'
-import { seededRandom } from '#support/base.js'
-import type { Member, MemberOptions, MemberParts } from '#src/member/index.js'
-import { type ConfigOutcome, type ServerConfig, loadConfig } from '#src/server/config/index.js'
-import { MemoryBudget, Server, type ServerEnvironment } from '#src/server/index.js'
-import { MetricsRegistry } from '#src/telemetry/metrics/index.js'
-import { SimFileSystem } from '../../support/sim-file-system.js'
+import { EMPTY_BYTES } from '#src/base/index.ts'
+import { seededRandom } from '#support/base.ts'
+import type { Member, MemberOptions, MemberParts } from '#src/member/index.ts'
+import { type ConfigOutcome, type ServerConfig, loadConfig } from '#src/server/config/index.ts'
+import { MemoryBudget, Server, type ServerEnvironment } from '#src/server/index.ts'
+import { MetricsRegistry } from '#src/telemetry/metrics/index.ts'
+import { SimFileSystem } from '../../support/sim-file-system.ts'
 
 const GIB = 2 ** 30
 

@@ -2,12 +2,12 @@
 //
 // Runs: quick, long, computing
 import t from 'tap'
-import { leaseId } from '#src/base/index.js'
-import { MEMBER, sleep } from '#src/env/index.js'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { memberHealth } from '#src/server/ports/endpoints.js'
-import { matches } from '#support/match.js'
-import { type ClusterNode, SimCluster } from './cluster.js'
+import { leaseId } from '#src/base/index.ts'
+import { MEMBER, sleep } from '#src/env/index.ts'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { memberHealth } from '#src/server/ports/endpoints.ts'
+import { matches } from '#support/match.ts'
+import { type ClusterNode, SimCluster } from './cluster.ts'
 
 const MIB = 2 ** 20
 

@@ -6,8 +6,8 @@ import {
   type PeerUrlsKey,
   type ProbeResult,
   decideFormation,
-} from '#src/server/bootstrap/formation/decide.js'
-import type { Mistakes } from './world.js'
+} from '#src/server/bootstrap/formation/decide.ts'
+import type { Mistakes } from './world.ts'
 
 type View = ReadonlyMap<PeerUrlsKey, ProbeResult>
 type Decide = NonNullable<Mistakes['decide']>

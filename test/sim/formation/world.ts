@@ -4,7 +4,7 @@
 // each other, and each member that took part then has data. After the failures an operator follows
 // docs/operating/lost-majority.md.
 
-import { seededRandom, type SeededRandom } from '#support/base.js'
+import { seededRandom, type SeededRandom } from '#support/base.ts'
 import {
   type ProbeResponse,
   type BootstrapAgreement,
@@ -16,9 +16,9 @@ import {
   ARCHIVE_UNREAD,
   clusterIdOf,
   decideFormation,
-} from '#src/server/bootstrap/formation/decide.js'
-import { forbidsBootstrap } from '#src/server/bootstrap/formation/cluster-record.js'
-import type { ClusterRecord } from '#src/server/bootstrap/formation/codec.js'
+} from '#src/server/bootstrap/formation/decide.ts'
+import { forbidsBootstrap } from '#src/server/bootstrap/formation/cluster-record.ts'
+import type { ClusterRecord } from '#src/server/bootstrap/formation/codec.ts'
 
 /** Deviations from the rules, which the simulation has to find. */
 export interface Mistakes {

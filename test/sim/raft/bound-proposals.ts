@@ -1,9 +1,9 @@
 // Proposals that are bound to a term (`RawNode.proposalTerm`): in the log before the first entry of a later term, or
 // never. Members make a lost one again, so one that came back would happen twice.
 
-import type { Term } from '#src/base/index.js'
-import type { Entry } from '#src/core/raft/pb.js'
-import { Violation } from './oracle.js'
+import type { Term } from '#src/base/index.ts'
+import type { Entry } from '#src/core/raft/pb.ts'
+import { Violation } from './oracle.ts'
 
 export class BoundProposals {
   /** Not applied anywhere yet. */

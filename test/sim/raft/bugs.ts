@@ -1,18 +1,18 @@
 // Typical bugs in raft implementations, planted from outside: the simulator must find each of them within its budget.
 
-import { mix32 } from '#support/base.js'
-import { decodeConfChange, RawNode } from '#src/core/raft/index.js'
-import type { RaftConfig, RaftState, Ready } from '#src/core/raft/index.js'
-import { changeConfiguration } from '#src/core/raft/config-change.js'
-import type { LogPosition, RaftLog, StableMark } from '#src/core/raft/log.js'
-import { EntryType, Message, MessageType } from '#src/core/raft/pb.js'
-import type { Entry } from '#src/core/raft/pb.js'
-import { highestReachedByQuorum } from '#src/core/raft/quorum.js'
-import type { Raft } from '#src/core/raft/raft.js'
-import type { ReadAnswer, ReadQueue } from '#src/core/raft/read-index.js'
-import { index as toIndex, NO_MEMBER, NO_TERM } from '#src/base/index.js'
-import type { Index } from '#src/base/index.js'
-import type { WorldHooks } from './world.js'
+import { mix32 } from '#support/base.ts'
+import { decodeConfChange, RawNode } from '#src/core/raft/index.ts'
+import type { RaftConfig, RaftState, Ready } from '#src/core/raft/index.ts'
+import { changeConfiguration } from '#src/core/raft/config-change.ts'
+import type { LogPosition, RaftLog, StableMark } from '#src/core/raft/log.ts'
+import { EntryType, Message, MessageType } from '#src/core/raft/pb.ts'
+import type { Entry } from '#src/core/raft/pb.ts'
+import { highestReachedByQuorum } from '#src/core/raft/quorum.ts'
+import type { Raft } from '#src/core/raft/raft.ts'
+import type { ReadAnswer, ReadQueue } from '#src/core/raft/read-index.ts'
+import { index as toIndex, NO_MEMBER, NO_TERM } from '#src/base/index.ts'
+import type { Index } from '#src/base/index.ts'
+import type { WorldHooks } from './world.ts'
 
 class OpenNode extends RawNode {
   get inside(): Raft {

@@ -2,18 +2,18 @@
 // with a rejection or a snapshot, so they break no invariant of the oracle. Each step is therefore compared with the
 // entries that the cluster has applied.
 
-import { index as toIndex, NO_TERM } from '#src/base/index.js'
-import type { Index, MemberId, Term } from '#src/base/index.js'
-import { entryBytes } from '#src/core/raft/entry-bytes.js'
-import type { EntryRead, EntrySource } from '#src/core/raft/index.js'
-import { MessageType } from '#src/core/raft/pb.js'
-import type { Message, Snapshot } from '#src/core/raft/pb.js'
-import type { Progress } from '#src/core/raft/progress.js'
-import { FOUNDED_AT, sameEntry } from './member.js'
-import type { SimMember } from './member.js'
-import { Violation } from './oracle.js'
-import { StoredLog } from './stored-log.js'
-import type { World } from './world.js'
+import { index as toIndex, NO_TERM } from '#src/base/index.ts'
+import type { Index, MemberId, Term } from '#src/base/index.ts'
+import { entryBytes } from '#src/core/raft/entry-bytes.ts'
+import type { EntryRead, EntrySource } from '#src/core/raft/index.ts'
+import { MessageType } from '#src/core/raft/pb.ts'
+import type { Message, Snapshot } from '#src/core/raft/pb.ts'
+import type { Progress } from '#src/core/raft/progress.ts'
+import { FOUNDED_AT, sameEntry } from './member.ts'
+import type { SimMember } from './member.ts'
+import { Violation } from './oracle.ts'
+import { StoredLog } from './stored-log.ts'
+import type { World } from './world.ts'
 
 export class CatchUp implements EntrySource {
   readonly log: StoredLog

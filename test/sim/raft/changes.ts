@@ -1,11 +1,11 @@
 // Membership changes proposed by the simulator.
 
-import { index as toIndex, memberId } from '#src/base/index.js'
-import type { MemberId, Term } from '#src/base/index.js'
-import type { SeededRandom } from '#support/base.js'
-import { encodeConfChange } from '#src/core/raft/index.js'
-import { ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, Entry } from '#src/core/raft/pb.js'
-import type { ConfState } from '#src/core/raft/pb.js'
+import { index as toIndex, memberId } from '#src/base/index.ts'
+import type { MemberId, Term } from '#src/base/index.ts'
+import type { SeededRandom } from '#support/base.ts'
+import { encodeConfChange } from '#src/core/raft/index.ts'
+import { ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, Entry } from '#src/core/raft/pb.ts'
+import type { ConfState } from '#src/core/raft/pb.ts'
 
 /** The first entries of a cluster, which add its members, committed in term 1 before any member runs. */
 export const bootstrapEntries = (voters: readonly MemberId[], learners: readonly MemberId[]): Entry[] =>

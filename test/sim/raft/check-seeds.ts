@@ -1,11 +1,11 @@
 // Runs many seeds, in parts that run in parallel.
 
 import t from 'tap'
-import { hasFixedSeeds, seedsToRun } from '#support/base.js'
-import { PLAIN_RAFT } from './options.js'
-import { REGRESSION_SEEDS } from './regression-seeds.js'
-import { replayCommand, simulate } from './simulate.js'
-import { sweep } from './sweep.js'
+import { hasFixedSeeds, seedsToRun } from '#support/base.ts'
+import { PLAIN_RAFT } from './options.ts'
+import { REGRESSION_SEEDS } from './regression-seeds.ts'
+import { replayCommand, simulate } from './simulate.ts'
+import { sweep } from './sweep.ts'
 
 const PARTS = 2
 /** Number of fixed seeds in all parts. */

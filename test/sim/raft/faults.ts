@@ -1,13 +1,13 @@
 // Phase one: random events of a cluster, by weight. Faults and load are drawn from the same table.
 
-import { memberId } from '#src/base/index.js'
-import type { MemberId } from '#src/base/index.js'
-import type { Message } from '#src/core/raft/pb.js'
-import { drawChange, drawChangeOfPair } from './changes.js'
-import { allOf } from './member.js'
-import type { SimMember } from './member.js'
-import { drawPartition, PARTITION_KINDS } from './partitions.js'
-import type { World } from './world.js'
+import { memberId } from '#src/base/index.ts'
+import type { MemberId } from '#src/base/index.ts'
+import type { Message } from '#src/core/raft/pb.ts'
+import { drawChange, drawChangeOfPair } from './changes.ts'
+import { allOf } from './member.ts'
+import type { SimMember } from './member.ts'
+import { drawPartition, PARTITION_KINDS } from './partitions.ts'
+import type { World } from './world.ts'
 
 /** Maximum of members with a process or a disk; removed ones make room for others. */
 const MAX_LIVE_MEMBERS = 9

@@ -1,16 +1,16 @@
 // Phase two: faults end, and the whole cluster, or only a quorum, must make progress.
 
-import { index as toIndex } from '#src/base/index.js'
-import type { Index, MemberId } from '#src/base/index.js'
-import { EntryType, MessageType } from '#src/core/raft/pb.js'
-import type { Entry, Message } from '#src/core/raft/pb.js'
-import { allOf } from './member.js'
-import type { SimMember } from './member.js'
-import { direction } from './network.js'
-import { Violation } from './oracle.js'
-import { shuffled } from './partitions.js'
-import { holdsQuorum } from './quorums.js'
-import type { World } from './world.js'
+import { index as toIndex } from '#src/base/index.ts'
+import type { Index, MemberId } from '#src/base/index.ts'
+import { EntryType, MessageType } from '#src/core/raft/pb.ts'
+import type { Entry, Message } from '#src/core/raft/pb.ts'
+import { allOf } from './member.ts'
+import type { SimMember } from './member.ts'
+import { direction } from './network.ts'
+import { Violation } from './oracle.ts'
+import { shuffled } from './partitions.ts'
+import { holdsQuorum } from './quorums.ts'
+import type { World } from './world.ts'
 
 /**
  * Number of election timeouts within which the healthy part must have a leader that has committed an entry. Without

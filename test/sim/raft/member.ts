@@ -1,15 +1,15 @@
 // One simulated member: a node with its disk, its state machine, and the queues between them.
 
-import { EARLIER_HISTORY, NO_MEMBER, clusterId, equalBytes, index as toIndex } from '#src/base/index.js'
-import type { Index, MemberId } from '#src/base/index.js'
-import { mix32, type SeededRandom } from '#support/base.js'
-import { decodeConfChange } from '#src/core/raft/index.js'
-import type { AppendJob, RaftConfig, RaftEvent, RaftState, Ticket } from '#src/core/raft/index.js'
-import { RawNode } from '#src/core/raft/index.js'
-import { ConfState, EntryType, HardState, Snapshot, SnapshotMetadata } from '#src/core/raft/pb.js'
-import type { Entry, Message } from '#src/core/raft/pb.js'
-import { Disk } from '#support/core/raft/disk.js'
-import type { CatchUp } from './catch-up.js'
+import { EARLIER_HISTORY, NO_MEMBER, clusterId, equalBytes, index as toIndex } from '#src/base/index.ts'
+import type { Index, MemberId } from '#src/base/index.ts'
+import { mix32, type SeededRandom } from '#support/base.ts'
+import { decodeConfChange } from '#src/core/raft/index.ts'
+import type { AppendJob, RaftConfig, RaftEvent, RaftState, Ticket } from '#src/core/raft/index.ts'
+import { RawNode } from '#src/core/raft/index.ts'
+import { ConfState, EntryType, HardState, Snapshot, SnapshotMetadata } from '#src/core/raft/pb.ts'
+import type { Entry, Message } from '#src/core/raft/pb.ts'
+import { Disk } from '#support/core/raft/disk.ts'
+import type { CatchUp } from './catch-up.ts'
 
 /** The saved state machine: everything up to `applied`, as one hash over all entries. */
 export interface Image {

@@ -1,9 +1,9 @@
 // The network between simulated members: one lane per direction and kind of message, as in the transport.
 
-import type { MemberId } from '#src/base/index.js'
-import type { SeededRandom } from '#support/base.js'
-import { MessageType } from '#src/core/raft/pb.js'
-import type { Message } from '#src/core/raft/pb.js'
+import type { MemberId } from '#src/base/index.ts'
+import type { SeededRandom } from '#support/base.ts'
+import { MessageType } from '#src/core/raft/pb.ts'
+import type { Message } from '#src/core/raft/pb.ts'
 
 /** Maximum of messages in a lane; beyond it the newest are lost. */
 const LANE_LIMIT = 120

@@ -3,7 +3,7 @@
 // Time is only the order of events. Each step draws one event by weight, instead of taking the earliest one by a clock.
 // So every order is possible that any latencies, clock rates and sync times could cause, and the weights set its
 // probability.
-import type { SeededRandom } from '#support/base.js'
+import type { SeededRandom } from '#support/base.ts'
 
 export interface SimOptions {
   readonly voters: number

@@ -1,16 +1,16 @@
 // Invariants of raft that must hold at every step. The oracle sees everything at once: all disks, all state machines,
 // all messages.
 
-import { index as toIndex } from '#src/base/index.js'
-import type { Index, MemberId, Term } from '#src/base/index.js'
-import type { AppendJob, RaftConfig, RawNode } from '#src/core/raft/index.js'
-import { countDifferingMembers } from '#src/core/raft/config-change.js'
-import type { LogPosition } from '#src/core/raft/log.js'
-import { EntryType, MessageType } from '#src/core/raft/pb.js'
-import type { ConfState, Entry, HardState, Message } from '#src/core/raft/pb.js'
-import { hashEntry, sameEntry } from './member.js'
-import type { Applied, Image } from './member.js'
-import { quorumsMeet } from './quorums.js'
+import { index as toIndex } from '#src/base/index.ts'
+import type { Index, MemberId, Term } from '#src/base/index.ts'
+import type { AppendJob, RaftConfig, RawNode } from '#src/core/raft/index.ts'
+import { countDifferingMembers } from '#src/core/raft/config-change.ts'
+import type { LogPosition } from '#src/core/raft/log.ts'
+import { EntryType, MessageType } from '#src/core/raft/pb.ts'
+import type { ConfState, Entry, HardState, Message } from '#src/core/raft/pb.ts'
+import { hashEntry, sameEntry } from './member.ts'
+import type { Applied, Image } from './member.ts'
+import { quorumsMeet } from './quorums.ts'
 
 export class Violation extends Error {
   override readonly name = 'Violation'

@@ -1,9 +1,9 @@
 // Kinds of network partitions.
 
-import type { MemberId } from '#src/base/index.js'
-import type { SeededRandom } from '#support/base.js'
-import { direction } from './network.js'
-import type { Direction } from './network.js'
+import type { MemberId } from '#src/base/index.ts'
+import type { SeededRandom } from '#support/base.ts'
+import { direction } from './network.ts'
+import type { Direction } from './network.ts'
 
 export type PartitionKind = 'halves' | 'minority' | 'leaderAlone' | 'oneWay' | 'deaf' | 'ring' | 'bridge' | 'swizzle'
 

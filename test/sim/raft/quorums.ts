@@ -1,7 +1,7 @@
 // Returns whether every quorum of one membership overlaps every quorum of another, by trying all sets of voters.
 
-import type { MemberId } from '#src/base/index.js'
-import { quorumOf } from '#src/core/raft/quorum.js'
+import type { MemberId } from '#src/base/index.ts'
+import { quorumOf } from '#src/core/raft/quorum.ts'
 
 export interface VotersOf {
   readonly voters: readonly MemberId[]

@@ -1,6 +1,6 @@
 // Seeds that failed once, each with the cause. They are kept for good.
 
-import type { SimOptions } from './options.js'
+import type { SimOptions } from './options.ts'
 
 export interface RegressionSeed {
   readonly seed: number

@@ -1,10 +1,10 @@
 // Runs one seed from start to end, and reports a failure.
 
-import { asError } from '#src/base/index.js'
-import { HARMLESS } from './options.js'
-import type { SimOptions } from './options.js'
-import { World } from './world.js'
-import type { WorldHooks } from './world.js'
+import { asError } from '#src/base/index.ts'
+import { HARMLESS } from './options.ts'
+import type { SimOptions } from './options.ts'
+import { World } from './world.ts'
+import type { WorldHooks } from './world.ts'
 
 export interface Outcome {
   readonly world: World

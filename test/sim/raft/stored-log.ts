@@ -1,11 +1,11 @@
 // The entries that have left a member's memory and are still on its disk. Reads end late, in any order, and may fail.
 
-import { index as toIndex, NO_INDEX } from '#src/base/index.js'
-import type { Index, Term } from '#src/base/index.js'
-import type { SeededRandom } from '#support/base.js'
-import type { EntryRead } from '#src/core/raft/index.js'
-import { Entry } from '#src/core/raft/pb.js'
-import type { SimOptions } from './options.js'
+import { index as toIndex, NO_INDEX } from '#src/base/index.ts'
+import type { Index, Term } from '#src/base/index.ts'
+import type { SeededRandom } from '#support/base.ts'
+import type { EntryRead } from '#src/core/raft/index.ts'
+import { Entry } from '#src/core/raft/pb.ts'
+import type { SimOptions } from './options.ts'
 
 const FAILURES = ['empty', 'with a gap', 'of another term'] as const
 

@@ -1,6 +1,6 @@
 // Runs many seeds, and counts the events in them.
 
-import { failureReport, simulate } from './simulate.js'
+import { failureReport, simulate } from './simulate.ts'
 
 export interface Sweep {
   readonly failures: readonly string[]

@@ -1,12 +1,13 @@
 // Takes one rule of the witness out of the compiled code, so that the simulator can show that it is needed.
 
 import { readFileSync } from 'node:fs'
-import { RawNode } from '#src/core/raft/index.js'
-import type { RaftConfig, RaftState } from '#src/core/raft/index.js'
-import { MessageType } from '#src/core/raft/pb.js'
-import type { Witness } from '#src/core/raft/witness.js'
-import type { SimOptions } from './options.js'
-import type { WorldHooks } from './world.js'
+import { stripTypeScriptTypes } from 'node:module'
+import { RawNode } from '#src/core/raft/index.ts'
+import type { RaftConfig, RaftState } from '#src/core/raft/index.ts'
+import { MessageType } from '#src/core/raft/pb.ts'
+import type { Witness } from '#src/core/raft/witness.ts'
+import type { SimOptions } from './options.ts'
+import type { WorldHooks } from './world.ts'
 
 export interface Rule {
   /** Pairs of a text of the code and its replacement. */
@@ -149,12 +150,12 @@ export const RULES: Readonly<Record<string, Rule>> = {
 
 /** The files with rules. The last imports the others. */
 export const FILES = ['witness-decision', 'witness-ticket', 'witness'].map((name) =>
-  import.meta.resolve(`#src/core/raft/${name}.js`),
+  import.meta.resolve(`#src/core/raft/${name}.ts`),
 )
 
 /** Returns hooks for members whose witness lacks the rule, and the assertions that would stop a run before its harm. */
 export async function without({ edits, tamper }: Rule): Promise<WorldHooks> {
-  const codes = FILES.map((url) => readFileSync(new URL(url), 'utf8').replace(/^ +invariant\(.*$/gm, ''))
+  const codes = FILES.map((url) => stripTypeScriptTypes(readFileSync(new URL(url), 'utf8')).replace(/^ +invariant\(.*$/gm, ''))
   for (const [text, replacement] of edits) {
     const at = codes.findIndex((code) => text.test(code))
     if (at < 0) throw new Error(`the code of the witness no longer has ${String(text)}`)

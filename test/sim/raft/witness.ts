@@ -2,11 +2,11 @@
 //
 // Requests and responses are delayed without limit, lost and repeated. A restart may name the other store, or none.
 
-import { index as toIndex } from '#src/base/index.js'
-import type { RecordRead, WitnessRequest, WitnessResponse } from '#src/core/raft/index.js'
-import type { SimMember } from './member.js'
-import { Violation } from './oracle.js'
-import type { World } from './world.js'
+import { index as toIndex } from '#src/base/index.ts'
+import type { RecordRead, WitnessRequest, WitnessResponse } from '#src/core/raft/index.ts'
+import type { SimMember } from './member.ts'
+import { Violation } from './oracle.ts'
+import type { World } from './world.ts'
 
 /** Maximum of requests and responses on their way; beyond it one is lost. */
 const TRAVELLING_MAX = 12

@@ -3,13 +3,13 @@
 // The rule: while the data fits, its return causes no alarm, no exit and no refused write.
 
 import assert from 'node:assert/strict'
-import { seededRandom } from '#support/base.js'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { KV, MAINTENANCE } from './client.js'
-import { type Link, bothWays, markLinks } from './faults.js'
-import type { Machine } from './machine.js'
-import { BASE_FLAGS } from './scenario.js'
-import { type Stage, play } from './stage.js'
+import { seededRandom } from '#support/base.ts'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { KV, MAINTENANCE } from './client.ts'
+import { type Link, bothWays, markLinks } from './faults.ts'
+import type { Machine } from './machine.ts'
+import { BASE_FLAGS } from './scenario.ts'
+import { type Stage, play } from './stage.ts'
 
 const MIB = 1024 * 1024
 const DISK_BYTES = 8 * MIB

@@ -1,16 +1,16 @@
 // Lets a cluster begin where one of many years would be: its counters pass 2^31 or 2^32 during the run.
 
-import { bucketOf, withRows } from '#src/backup/snapshot/index.js'
-import { restoredState } from '#src/backup/snapshot/restored-database.js'
-import { NO_MEMBER, index, term } from '#src/base/index.js'
-import { BUCKETS, silentLogger } from '#src/env/index.js'
-import { initialMembers } from '#src/member/index.js'
-import { computeClusterId, messageOf, raftpb } from '#src/proto/index.js'
-import { createWal, encodeMetaRows, encodeV2Store, planDatabase, writeDatabase } from '#src/storage/index.js'
-import { ProcessClock } from '../client/clock.js'
-import { DATA_DIR } from './disks.js'
-import type { Operator } from './operator.js'
-import type { Age } from './scenario.js'
+import { bucketOf, withRows } from '#src/backup/snapshot/index.ts'
+import { restoredState } from '#src/backup/snapshot/restored-database.ts'
+import { NO_MEMBER, index, term } from '#src/base/index.ts'
+import { BUCKETS, silentLogger } from '#src/env/index.ts'
+import { initialMembers } from '#src/member/index.ts'
+import { computeClusterId, messageOf, raftpb } from '#src/proto/index.ts'
+import { createWal, encodeMetaRows, encodeV2Store, planDatabase, writeDatabase } from '#src/storage/index.ts'
+import { ProcessClock } from '../client/clock.ts'
+import { DATA_DIR } from './disks.ts'
+import type { Operator } from './operator.ts'
+import type { Age } from './scenario.ts'
 
 const SNAP_DIR = `${DATA_DIR}/member/snap`
 const SEGMENT_BYTES = 256 * 1024

@@ -1,6 +1,6 @@
 // Takes all memory that a member's ledger can lend. No run comes near the memory limit by itself.
 
-import type { MemoryBudget } from '#src/server/index.js'
+import type { MemoryBudget } from '#src/server/index.ts'
 
 /** Holders that can refuse or wait. The others take what consensus has already accepted. */
 const ASKING = ['clients', 'partial_requests', 'proposals', 'large_reads', 'watch_backlogs'] as const

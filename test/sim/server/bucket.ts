@@ -1,11 +1,11 @@
 // The store of the witness: objects with conditional writes, behind a network that delays, repeats and loses requests.
 
 import { createHash } from 'node:crypto'
-import type { SeededRandom } from '#support/base.js'
-import type { WitnessRecord } from '#src/core/raft/index.js'
-import type { StoredObject, WitnessStore } from '#src/env/index.js'
-import { decodeRecord } from '#src/member/witness/record.js'
-import type { ProcessClock, Timeline } from '../client/clock.js'
+import type { SeededRandom } from '#support/base.ts'
+import type { WitnessRecord } from '#src/core/raft/index.ts'
+import type { StoredObject, WitnessStore } from '#src/env/index.ts'
+import { decodeRecord } from '#src/member/witness/record.ts'
+import type { ProcessClock, Timeline } from '../client/clock.ts'
 
 const USUAL_URL = 's3://bucket/pair'
 export const WITNESS = `--quorate-witness=${USUAL_URL}`

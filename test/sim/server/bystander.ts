@@ -3,13 +3,13 @@
 //   bystander       each call succeeds within 5 s, and the lease that it renews does not end
 //   starved write   under overload, no kind of single write succeeds less than half as often as puts do
 
-import { type LeaseId, leaseId } from '#src/base/index.js'
-import { etcdserverpb, messageOf, v3lockpb } from '#src/proto/index.js'
-import { type Client, KV, LEASE, type Outcome, type Rpc, SERVED, rpcsOf } from './client.js'
-import { LONG_SECONDS } from './leases.js'
-import { WATCH, bytes } from './ledger.js'
-import type { Machine } from './machine.js'
-import type { World } from './world.js'
+import { type LeaseId, leaseId } from '#src/base/index.ts'
+import { etcdserverpb, messageOf, v3lockpb } from '#src/proto/index.ts'
+import { type Client, KV, LEASE, type Outcome, type Rpc, SERVED, rpcsOf } from './client.ts'
+import { LONG_SECONDS } from './leases.ts'
+import { WATCH, bytes } from './ledger.ts'
+import type { Machine } from './machine.ts'
+import type { World } from './world.ts'
 
 const { Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest } = etcdserverpb
 const { LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest, WatchCreateRequest, WatchRequest } = etcdserverpb

@@ -1,17 +1,17 @@
 // A client of the simulated cluster: gRPC over simulated sockets, without retries of its own.
 
-import type { MethodDescriptor } from '#src/api/invoker/index.js'
-import { Code, type MemberCall, type Status } from '#src/env/index.js'
-import { PreparedField } from '#src/net/hpack/index.js'
-import { IoBatcher } from '#src/net/http2/index.js'
-import type { DialOptions } from '#src/net/peer/dial.js'
-import { DialedChannel } from '#src/net/peer/dialed-channel.js'
-import { RelayedCall } from '#src/net/peer/relayed-call.js'
-import { etcdserverpb, messageOf, mvccpb } from '#src/proto/index.js'
-import type { ProcessClock } from '../client/clock.js'
-import { type Machine, ROOT_PASSWORD } from './machine.js'
-import { CLIENT_HOST } from './network.js'
-import type { World } from './world.js'
+import type { MethodDescriptor } from '#src/api/invoker/index.ts'
+import { Code, type MemberCall, type Status } from '#src/env/index.ts'
+import { PreparedField } from '#src/net/hpack/index.ts'
+import { IoBatcher } from '#src/net/http2/index.ts'
+import type { DialOptions } from '#src/net/peer/dial.ts'
+import { DialedChannel } from '#src/net/peer/dialed-channel.ts'
+import { RelayedCall } from '#src/net/peer/relayed-call.ts'
+import { etcdserverpb, messageOf, mvccpb } from '#src/proto/index.ts'
+import type { ProcessClock } from '../client/clock.ts'
+import { type Machine, ROOT_PASSWORD } from './machine.ts'
+import { CLIENT_HOST } from './network.ts'
+import type { World } from './world.ts'
 
 /** Largest message that gRPC clients accept by default. */
 const MESSAGE_BYTES_MAX = 4 * 1024 * 1024

@@ -2,15 +2,15 @@
 // Load this module after `countBytes` has wrapped Node.js' functions.
 
 import assert from 'node:assert/strict'
-import type { FileHandle } from '#src/env/index.js'
-import { BatchWriter } from '#src/net/peer/frames.js'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { ProcessClock } from '../client/clock.js'
-import { KV, rpcsOf } from './client.js'
-import { Disks } from './disks.js'
-import type { Machine } from './machine.js'
-import { patch } from './patch.js'
-import { type Stage, play } from './stage.js'
+import type { FileHandle } from '#src/env/index.ts'
+import { BatchWriter } from '#src/net/peer/frames.ts'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { ProcessClock } from '../client/clock.ts'
+import { KV, rpcsOf } from './client.ts'
+import { Disks } from './disks.ts'
+import type { Machine } from './machine.ts'
+import { patch } from './patch.ts'
+import { type Stage, play } from './stage.ts'
 
 const { Compare, CompareTarget, PutRequest, RangeRequest, RequestOp, TxnRequest } = etcdserverpb
 const { WatchCreateRequest, WatchRequest } = etcdserverpb

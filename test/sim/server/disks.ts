@@ -2,13 +2,13 @@
 // process has.
 
 import { dirname } from 'node:path/posix'
-import type { SeededRandom } from '#support/base.js'
-import type { MemoryBackend } from '#support/core/mvcc.js'
-import type { Backend, FileHandle, FileSystem } from '#src/env/index.js'
-import type { Directories } from '#src/host/index.js'
-import { simCatalogues } from '../../support/sim-catalogues.js'
-import { SimFileSystem } from '../../support/sim-file-system.js'
-import type { ProcessClock } from '../client/clock.js'
+import type { SeededRandom } from '#support/base.ts'
+import type { MemoryBackend } from '#support/core/mvcc.ts'
+import type { Backend, FileHandle, FileSystem } from '#src/env/index.ts'
+import type { Directories } from '#src/host/index.ts'
+import { simCatalogues } from '../../support/sim-catalogues.ts'
+import { SimFileSystem } from '../../support/sim-file-system.ts'
+import type { ProcessClock } from '../client/clock.ts'
 
 export const DATA_DIR = '/data'
 export const USUAL_WAL_DIR = `${DATA_DIR}/member/wal`

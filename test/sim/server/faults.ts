@@ -5,13 +5,13 @@
 // part of the memory limit: other runs tell the server that V8's heap is small, or take all free memory. Diverged data
 // is simulated only by a member that reports another hash.
 
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { WITNESS } from './bucket.js'
-import { MAINTENANCE } from './client.js'
-import { SYNC_MS } from './disks.js'
-import type { Machine } from './machine.js'
-import type { Fault } from './scenario.js'
-import type { World } from './world.js'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { WITNESS } from './bucket.ts'
+import { MAINTENANCE } from './client.ts'
+import { SYNC_MS } from './disks.ts'
+import type { Machine } from './machine.ts'
+import type { Fault } from './scenario.ts'
+import type { World } from './world.ts'
 
 /** Begins a fault, and returns the function that ends it. Calls `hit` once it has had an effect. */
 type Begin = (world: World, victim: Machine, hit: () => void) => (() => void) | undefined

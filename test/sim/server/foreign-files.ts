@@ -1,12 +1,12 @@
 // Shows a simulated process files of the operator among its own, and reports each change of one. They are on no disk, so
 // they take no space and no time, and a runbook finds the empty directories that a restore needs.
 
-import { seededRandom } from '#support/base.js'
-import { foreignInArchive, foreignInMember, plant } from '#support/storage/foreign-files.js'
-import type { FileSystem } from '#src/env/index.js'
-import { SimFileSystem } from '../../support/sim-file-system.js'
-import { DATA_DIR } from './disks.js'
-import type { World } from './world.js'
+import { seededRandom } from '#support/base.ts'
+import { foreignInArchive, foreignInMember, plant } from '#support/storage/foreign-files.ts'
+import type { FileSystem } from '#src/env/index.ts'
+import { SimFileSystem } from '../../support/sim-file-system.ts'
+import { DATA_DIR } from './disks.ts'
+import type { World } from './world.ts'
 
 export function besideForeignFiles(world: World, fs: FileSystem, walDir: string): FileSystem {
   const directories = { memberDir: `${DATA_DIR}/member`, snapDir: `${DATA_DIR}/member/snap`, walDir }

@@ -6,19 +6,19 @@
 //   false refusal   members of one history serve together, and a forgotten machine stops no recreated cluster
 
 import assert from 'node:assert/strict'
-import { type SeededRandom, seededRandom } from '#support/base.js'
-import { isDated, namesDiffer } from '#src/base/index.js'
-import { STORE_DIRECTORIES } from '#src/env/index.js'
-import { History } from '#src/member/cluster/history.js'
-import { etcdserverpb, messageOf, mvccpb } from '#src/proto/index.js'
-import { HistoryCheck } from '#src/server/bootstrap/history-check.js'
-import { CLUSTER, KV } from './client.js'
-import { DATA_DIR, type Disks } from './disks.js'
-import type { Machine } from './machine.js'
-import { patch } from './patch.js'
-import { BASE_FLAGS } from './scenario.js'
-import { type Stage, play, putOf } from './stage.js'
-import { REFUSED_HISTORY } from './world.js'
+import { type SeededRandom, seededRandom } from '#support/base.ts'
+import { isDated, namesDiffer } from '#src/base/index.ts'
+import { STORE_DIRECTORIES } from '#src/env/index.ts'
+import { History } from '#src/member/cluster/history.ts'
+import { etcdserverpb, messageOf, mvccpb } from '#src/proto/index.ts'
+import { HistoryCheck } from '#src/server/bootstrap/history-check.ts'
+import { CLUSTER, KV } from './client.ts'
+import { DATA_DIR, type Disks } from './disks.ts'
+import type { Machine } from './machine.ts'
+import { patch } from './patch.ts'
+import { BASE_FLAGS } from './scenario.ts'
+import { type Stage, play, putOf } from './stage.ts'
+import { REFUSED_HISTORY } from './world.ts'
 
 const STAYS_DOWN = /different origins: this cluster began empty in the place of another.*delete (\S+)/
 

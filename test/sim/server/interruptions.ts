@@ -4,17 +4,17 @@
 //   forgotten change   a member that has acknowledged a change of members knows it after a kill, without the others
 //   early promotion    a member that joins by itself has every write that is more than 5 s old when it becomes a voter
 
-import { MEMBER_CATCH_UP_TIMEOUT_MS } from '#src/api/progress/index.js'
-import type { MemberId } from '#src/base/index.js'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { CLUSTER, MAINTENANCE } from './client.js'
-import { type Link, bothWays, markLinks } from './faults.js'
-import { execute, put } from './kv.js'
-import type { Machine } from './machine.js'
-import type { Operator } from './operator.js'
-import { addMember } from './runbooks/members.js'
-import type { Interruption } from './scenario.js'
-import type { World } from './world.js'
+import { MEMBER_CATCH_UP_TIMEOUT_MS } from '#src/api/progress/index.ts'
+import type { MemberId } from '#src/base/index.ts'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { CLUSTER, MAINTENANCE } from './client.ts'
+import { type Link, bothWays, markLinks } from './faults.ts'
+import { execute, put } from './kv.ts'
+import type { Machine } from './machine.ts'
+import type { Operator } from './operator.ts'
+import { addMember } from './runbooks/members.ts'
+import type { Interruption } from './scenario.ts'
+import type { World } from './world.ts'
 
 /** A full disk would be a second fault. This size also has room for the database of etcd. */
 const DISK_BYTES = 2 ** 30

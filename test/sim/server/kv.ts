@@ -1,9 +1,9 @@
 // Carries out a request of the model as a call of the KV service, and records it in the ledger.
 
-import { REDIRECT } from '#src/api/grpc/redirector.js'
-import { leaseId } from '#src/base/index.js'
-import type { SeededRandom } from '#support/base.js'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
+import { REDIRECT } from '#src/api/grpc/redirector.ts'
+import { leaseId } from '#src/base/index.ts'
+import type { SeededRandom } from '#support/base.ts'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
 import type {
   Action,
   KeyRange,
@@ -13,11 +13,11 @@ import type {
   Put,
   Request,
   Result,
-} from '../../stress/chaos/history.js'
-import { type CallOptions, type Client, KV, type Outcome } from './client.js'
-import { bytes, keyValueOf, nameOfValue } from './ledger.js'
-import type { Machine } from './machine.js'
-import type { World } from './world.js'
+} from '../../stress/chaos/history.ts'
+import { type CallOptions, type Client, KV, type Outcome } from './client.ts'
+import { bytes, keyValueOf, nameOfValue } from './ledger.ts'
+import type { Machine } from './machine.ts'
+import type { World } from './world.ts'
 
 const { Compare, CompareResult, CompareTarget, RequestOp, TxnRequest } = etcdserverpb
 const { DeleteRangeRequest, PutRequest, RangeRequest } = etcdserverpb

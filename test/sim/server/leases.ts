@@ -6,12 +6,12 @@
 //
 // A cluster counts as sound during outages, and once all members have served for 3 s under one leader without faults.
 
-import { leaseId } from '#src/base/index.js'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { type Client, GAVE_UP, LEASE, type Outcome } from './client.js'
-import type { LeaseRecord } from './ledger.js'
-import type { Machine } from './machine.js'
-import type { World } from './world.js'
+import { leaseId } from '#src/base/index.ts'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { type Client, GAVE_UP, LEASE, type Outcome } from './client.ts'
+import type { LeaseRecord } from './ledger.ts'
+import type { Machine } from './machine.ts'
+import type { World } from './world.ts'
 
 /** TTL of leases that outlast a run. */
 export const LONG_SECONDS = 3600

@@ -5,15 +5,15 @@
 // order with the times of calls and responses.
 
 import { crc32 } from '@node-rs/crc32'
-import { etcdserverpb, messageOf, mvccpb } from '#src/proto/index.js'
-import { checkMembersGoForward, checkNotFromTheFuture, checkRealTime } from '../../stress/chaos/check/order.js'
-import { placeOperations } from '../../stress/chaos/check/place.js'
-import { type Change, Truth, checkTruth, sameChanges } from '../../stress/chaos/check/truth.js'
-import { checkWatches } from '../../stress/chaos/check/watch.js'
-import type { KeyRange, KeyValue, Operation, WatchEvent, WatchSegment } from '../../stress/chaos/history.js'
-import { ProcessClock } from '../client/clock.js'
-import { Client, rpcsOf } from './client.js'
-import type { World } from './world.js'
+import { etcdserverpb, messageOf, mvccpb } from '#src/proto/index.ts'
+import { checkMembersGoForward, checkNotFromTheFuture, checkRealTime } from '../../stress/chaos/check/order.ts'
+import { placeOperations } from '../../stress/chaos/check/place.ts'
+import { type Change, Truth, checkTruth, sameChanges } from '../../stress/chaos/check/truth.ts'
+import { checkWatches } from '../../stress/chaos/check/watch.ts'
+import type { KeyRange, KeyValue, Operation, WatchEvent, WatchSegment } from '../../stress/chaos/history.ts'
+import { ProcessClock } from '../client/clock.ts'
+import { Client, rpcsOf } from './client.ts'
+import type { World } from './world.ts'
 
 export const WATCH = rpcsOf(etcdserverpb.WatchService)
 export const ALL_KEYS = { key: '!', end: '~' }

@@ -4,18 +4,18 @@
 // hardly ever read there in that time: each soon waits for a write that this leader cannot commit. The callers here stay
 // with their member, and do not wait for one call before the next. Among five voters, a leader keeps one follower.
 
-import { leaseId } from '#src/base/index.js'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { Client, LEASE } from './client.js'
-import { SYNC_MS } from './disks.js'
-import { type Link, bothWays, markLinks } from './faults.js'
-import { execute, get, put } from './kv.js'
-import { LONG_SECONDS, beginRenewal, grant, judgeRenewal } from './leases.js'
-import type { Machine } from './machine.js'
-import type { Operator } from './operator.js'
-import { isPair } from './runbooks/pair.js'
-import type { LeftBehind } from './scenario.js'
-import type { World } from './world.js'
+import { leaseId } from '#src/base/index.ts'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { Client, LEASE } from './client.ts'
+import { SYNC_MS } from './disks.ts'
+import { type Link, bothWays, markLinks } from './faults.ts'
+import { execute, get, put } from './kv.ts'
+import { LONG_SECONDS, beginRenewal, grant, judgeRenewal } from './leases.ts'
+import type { Machine } from './machine.ts'
+import type { Operator } from './operator.ts'
+import { isPair } from './runbooks/pair.ts'
+import type { LeftBehind } from './scenario.ts'
+import type { World } from './world.ts'
 
 const KEY = 'k/probe'
 /** A leader without a quorum steps down within two election timeouts. */

@@ -7,9 +7,9 @@
 import { EventEmitter } from 'node:events'
 import type { Server, Socket, TcpNetConnectOpts } from 'node:net'
 import { Duplex } from 'node:stream'
-import type { SeededRandom } from '#support/base.js'
-import type { Sockets } from '#src/net/index.js'
-import type { ProcessClock, Timeline } from '../client/clock.js'
+import type { SeededRandom } from '#support/base.ts'
+import type { Sockets } from '#src/net/index.ts'
+import type { ProcessClock, Timeline } from '../client/clock.ts'
 
 export const CLIENT_HOST = '10.0.1.1'
 

@@ -2,15 +2,15 @@
 // while the cluster is whole, as the guarantees demand, and otherwise knows nothing of the faults. After each
 // remedy the treated member meets one more fault. docs/internals/testing.md lists the remedies left out.
 
-import type { MemberId } from '#src/base/index.js'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { REPLACE_BY_HAND } from '#src/server/bootstrap/plan.js'
-import { CLUSTER, MAINTENANCE, type Outcome, type Rpc } from './client.js'
-import { DATA_DIR } from './disks.js'
-import { beginFault } from './faults.js'
-import { execute, get, put } from './kv.js'
-import { LEARNER_READS, Machine } from './machine.js'
-import { restoreArchive } from './runbooks/archive.js'
+import type { MemberId } from '#src/base/index.ts'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { REPLACE_BY_HAND } from '#src/server/bootstrap/plan.ts'
+import { CLUSTER, MAINTENANCE, type Outcome, type Rpc } from './client.ts'
+import { DATA_DIR } from './disks.ts'
+import { beginFault } from './faults.ts'
+import { execute, get, put } from './kv.ts'
+import { LEARNER_READS, Machine } from './machine.ts'
+import { restoreArchive } from './runbooks/archive.ts'
 import {
   corrupt,
   diverge,
@@ -20,14 +20,14 @@ import {
   revert,
   treatAlarm,
   treatDamage,
-} from './runbooks/damage.js'
-import { forceLate, loseMajority } from './runbooks/force.js'
-import { addReplica, loseDisk, replaceByHand, scale, startEmpty } from './runbooks/members.js'
-import { type Loss, forceStale, forceWaiting } from './runbooks/pair.js'
-import { type Backup, abandon, restore, saveBackup } from './runbooks/restore.js'
-import { enlargeDisks, freeSpace } from './runbooks/space.js'
-import { RUNBOOKS, type Runbook, WITNESS_RUNBOOKS } from './scenario.js'
-import type { World } from './world.js'
+} from './runbooks/damage.ts'
+import { forceLate, loseMajority } from './runbooks/force.ts'
+import { addReplica, loseDisk, replaceByHand, scale, startEmpty } from './runbooks/members.ts'
+import { type Loss, forceStale, forceWaiting } from './runbooks/pair.ts'
+import { type Backup, abandon, restore, saveBackup } from './runbooks/restore.ts'
+import { enlargeDisks, freeSpace } from './runbooks/space.ts'
+import { RUNBOOKS, type Runbook, WITNESS_RUNBOOKS } from './scenario.ts'
+import type { World } from './world.ts'
 
 /** Exits in a row after which the operator looks at a member. */
 const EXITS_MAX = 3

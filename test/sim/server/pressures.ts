@@ -1,6 +1,6 @@
 // Draws one or two pressures on a cluster. Each begins, changes and ends, and no two of these steps coincide.
 
-import { type SeededRandom, seededRandom } from '#support/base.js'
+import { type SeededRandom, seededRandom } from '#support/base.ts'
 
 /** Clients that put at a fixed rate, as long as fewer than `openMax` of their puts wait. */
 export interface Writers {

@@ -1,16 +1,16 @@
 // Reads with every option, and comparisons of every target. Each response is compared with the recorded history at its
 // revision, once the recorder has reached that.
 
-import { leaseId } from '#src/base/index.js'
-import type { SeededRandom } from '#support/base.js'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { Truth, describeKv } from '../../stress/chaos/check/truth.js'
-import { type KeyRange, type KeyValue, inRange } from '../../stress/chaos/history.js'
-import { type CallOptions, type Client, KV, type Outcome } from './client.js'
-import { prefix } from './kv.js'
-import { bytes, bytesOf, keyValueOf } from './ledger.js'
-import type { Machine } from './machine.js'
-import type { World } from './world.js'
+import { leaseId } from '#src/base/index.ts'
+import type { SeededRandom } from '#support/base.ts'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { Truth, describeKv } from '../../stress/chaos/check/truth.ts'
+import { type KeyRange, type KeyValue, inRange } from '../../stress/chaos/history.ts'
+import { type CallOptions, type Client, KV, type Outcome } from './client.ts'
+import { prefix } from './kv.ts'
+import { bytes, bytesOf, keyValueOf } from './ledger.ts'
+import type { Machine } from './machine.ts'
+import type { World } from './world.ts'
 
 const { Compare, CompareResult, CompareTarget, RangeRequest, RangeResponse, RequestOp, TxnRequest } = etcdserverpb
 const { SortOrder, SortTarget } = etcdserverpb

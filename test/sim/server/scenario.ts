@@ -1,7 +1,7 @@
 // Draws the configuration, the workloads and the faults of a seed. Each is on in about half of the seeds (swarm
 // testing): a run with few of them reaches deeper states than one with all.
 
-import type { SeededRandom } from '#support/base.js'
+import type { SeededRandom } from '#support/base.ts'
 
 const MIB = 1024 * 1024
 const YEAR_MS = 365 * 24 * 3_600_000

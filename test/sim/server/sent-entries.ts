@@ -2,10 +2,10 @@
 // one. The record belongs to the disks, since a forced or restored cluster gives old indexes to new entries.
 
 import { crc32 } from '@node-rs/crc32'
-import type { MemberParts } from '#src/member/index.js'
-import { raftpb } from '#src/proto/index.js'
-import type { Machine } from './machine.js'
-import type { World } from './world.js'
+import type { MemberParts } from '#src/member/index.ts'
+import { raftpb } from '#src/proto/index.ts'
+import type { Machine } from './machine.ts'
+import type { World } from './world.ts'
 
 const checksumOf = ({ term, type, data }: raftpb.Entry): number => crc32(data, 4 * term + type)
 

@@ -1,13 +1,13 @@
 // Many leases that are renewed on one stream, as Go's client does it: each after a third of its TTL, whether or not the
 // last renewal has its response.
 
-import { leaseId } from '#src/base/index.js'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { type Client, LEASE } from './client.js'
-import { type Renewal, beginRenewal, grant, judgeRenewal } from './leases.js'
-import type { LeaseRecord } from './ledger.js'
-import type { Machine } from './machine.js'
-import type { World } from './world.js'
+import { leaseId } from '#src/base/index.ts'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { type Client, LEASE } from './client.ts'
+import { type Renewal, beginRenewal, grant, judgeRenewal } from './leases.ts'
+import type { LeaseRecord } from './ledger.ts'
+import type { Machine } from './machine.ts'
+import type { World } from './world.ts'
 
 const TTL_SECONDS = 3
 const GRANTS_AT_ONCE = 250

@@ -1,10 +1,10 @@
 // Makes internal limits small, as the scenario says, so that a short run takes the paths of a large store under load.
 
-import type { MemberOptions } from '#src/member/index.js'
-import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.js'
-import type { MemoryBudget } from '#src/server/index.js'
-import { patch } from './patch.js'
-import type { Scenario } from './scenario.js'
+import type { MemberOptions } from '#src/member/index.ts'
+import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.ts'
+import type { MemoryBudget } from '#src/server/index.ts'
+import { patch } from './patch.ts'
+import type { Scenario } from './scenario.ts'
 
 const KIB = 1024
 

@@ -6,19 +6,19 @@
 //   lost write       the remedy gives a whole cluster with the recovered keys, and with all later writes
 
 import assert from 'node:assert/strict'
-import { type SeededRandom, seededRandom } from '#support/base.js'
-import { restoreSnapshot } from '#src/backup/snapshot/index.js'
-import { ORIGIN_REMEDY } from '#src/base/index.js'
-import { REVISION_BUMP } from '#src/base/index.js'
-import { silentLogger } from '#src/env/index.js'
-import { etcdserverpb, messageOf, mvccpb } from '#src/proto/index.js'
-import { ProcessClock } from '../client/clock.js'
-import { CLUSTER, KV, MAINTENANCE } from './client.js'
-import { DATA_DIR, Disks, WAL_DIR } from './disks.js'
-import type { Machine } from './machine.js'
-import { BASE_FLAGS } from './scenario.js'
-import { type Stage, type Three, play, putOf } from './stage.js'
-import { REPLACE_BY_HAND } from '#src/server/bootstrap/plan.js'
+import { type SeededRandom, seededRandom } from '#support/base.ts'
+import { restoreSnapshot } from '#src/backup/snapshot/index.ts'
+import { ORIGIN_REMEDY } from '#src/base/index.ts'
+import { REVISION_BUMP } from '#src/base/index.ts'
+import { silentLogger } from '#src/env/index.ts'
+import { etcdserverpb, messageOf, mvccpb } from '#src/proto/index.ts'
+import { ProcessClock } from '../client/clock.ts'
+import { CLUSTER, KV, MAINTENANCE } from './client.ts'
+import { DATA_DIR, Disks, WAL_DIR } from './disks.ts'
+import type { Machine } from './machine.ts'
+import { BASE_FLAGS } from './scenario.ts'
+import { type Stage, type Three, play, putOf } from './stage.ts'
+import { REPLACE_BY_HAND } from '#src/server/bootstrap/plan.ts'
 
 const SOURCES = ['empty', 'older', 'foreign'] as const
 

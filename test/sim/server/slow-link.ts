@@ -5,13 +5,13 @@
 //
 // Neither is judged if a quota or a limit refuses the writers.
 
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { Client, MAINTENANCE } from './client.js'
-import { type Link, bothWays, markLinks } from './faults.js'
-import { execute, put } from './kv.js'
-import type { Machine } from './machine.js'
-import type { Operator } from './operator.js'
-import { loseDisk } from './runbooks/members.js'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { Client, MAINTENANCE } from './client.ts'
+import { type Link, bothWays, markLinks } from './faults.ts'
+import { execute, put } from './kv.ts'
+import type { Machine } from './machine.ts'
+import type { Operator } from './operator.ts'
+import { loseDisk } from './runbooks/members.ts'
 
 /** Data that the member misses; several times what a leader keeps in memory. */
 const MISSED_VALUES = 20

@@ -2,14 +2,14 @@
 // drawn ones. Scripts assert with node:assert, since tap's hooks would take the exceptions of simulated processes.
 
 import assert from 'node:assert/strict'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { ProcessClock } from '../client/clock.js'
-import { Bystander } from './bystander.js'
-import { CLUSTER, Client, KV, MAINTENANCE, type Rpc } from './client.js'
-import { Machine } from './machine.js'
-import { BASE_FLAGS, type FixedScenario } from './scenario.js'
-import { simulate } from './simulate.js'
-import type { World } from './world.js'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { ProcessClock } from '../client/clock.ts'
+import { Bystander } from './bystander.ts'
+import { CLUSTER, Client, KV, MAINTENANCE, type Rpc } from './client.ts'
+import { Machine } from './machine.ts'
+import { BASE_FLAGS, type FixedScenario } from './scenario.ts'
+import { simulate } from './simulate.ts'
+import type { World } from './world.ts'
 
 /** Simulated time after which a wait fails. */
 const PATIENCE_MS = 120_000

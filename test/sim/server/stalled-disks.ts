@@ -1,16 +1,16 @@
 // Trials in which disks complete nothing for a while, under 40 updates a second.
 
-import { REDIRECT } from '#src/api/grpc/redirector.js'
-import { leaseId } from '#src/base/index.js'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { WRITES } from './bystander.js'
-import { Client, GAVE_UP, KV, LEASE, MAINTENANCE, SERVED } from './client.js'
-import { execute, put } from './kv.js'
-import { LONG_SECONDS, grant } from './leases.js'
-import { WATCH, bytes } from './ledger.js'
-import type { Machine } from './machine.js'
-import { Sessions } from './sessions.js'
-import type { Trial } from './trial.js'
+import { REDIRECT } from '#src/api/grpc/redirector.ts'
+import { leaseId } from '#src/base/index.ts'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { WRITES } from './bystander.ts'
+import { Client, GAVE_UP, KV, LEASE, MAINTENANCE, SERVED } from './client.ts'
+import { execute, put } from './kv.ts'
+import { LONG_SECONDS, grant } from './leases.ts'
+import { WATCH, bytes } from './ledger.ts'
+import type { Machine } from './machine.ts'
+import { Sessions } from './sessions.ts'
+import type { Trial } from './trial.ts'
 
 /** Longest call at a healthy member. */
 const HEALTHY_MS = 300

@@ -1,12 +1,12 @@
 // Planted bugs in the order of durable writes and in recovery. A crash of a single member exposes each of them.
 
-import type { Index } from '#src/base/index.js'
-import type { BackendRow } from '#src/env/index.js'
-import type { OpenData } from '#src/server/bootstrap/open-data.js'
-import { MemberWiring } from '#src/server/wiring/member.js'
-import { DiskStore } from '#src/storage/values/disk-store.js'
-import { Wal } from '#src/storage/wal/wal.js'
-import { patch } from './patch.js'
+import type { Index } from '#src/base/index.ts'
+import type { BackendRow } from '#src/env/index.ts'
+import type { OpenData } from '#src/server/bootstrap/open-data.ts'
+import { MemberWiring } from '#src/server/wiring/member.ts'
+import { DiskStore } from '#src/storage/values/disk-store.ts'
+import { Wal } from '#src/storage/wal/wal.ts'
+import { patch } from './patch.ts'
 
 /** Time between the halves of a split batch, long enough for a crash at a random moment to meet it. */
 const GAP_MS = 1000

@@ -4,7 +4,7 @@
 // A cut link, for example, takes effect when it meets a packet. A search fails if something was never judged, although
 // 20 runs drew it or there were 400 runs.
 
-import { FAULTS, OUTAGES, RUNBOOKS, WITNESS_FAULTS, WITNESS_RUNBOOKS } from './scenario.js'
+import { FAULTS, OUTAGES, RUNBOOKS, WITNESS_FAULTS, WITNESS_RUNBOOKS } from './scenario.ts'
 
 export const TALLIED = [...FAULTS, ...RUNBOOKS, ...OUTAGES]
 /** Only runs with a witness draw these, so others do not neglect them. */

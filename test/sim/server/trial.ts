@@ -1,18 +1,18 @@
 // One trial of outages.ts: probes the members, and judges the times of their responses.
 
-import { leaseId } from '#src/base/index.js'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { Bystander } from './bystander.js'
-import { Client, LEASE, SERVED } from './client.js'
-import type { Link } from './faults.js'
-import { execute, get, put } from './kv.js'
-import { beginRenewal, judgeRenewal } from './leases.js'
-import type { LeaseRecord } from './ledger.js'
-import type { Machine } from './machine.js'
-import type { Operator } from './operator.js'
-import type { Outage } from './scenario.js'
-import { catchUpSlowly } from './slow-link.js'
-import type { World } from './world.js'
+import { leaseId } from '#src/base/index.ts'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { Bystander } from './bystander.ts'
+import { Client, LEASE, SERVED } from './client.ts'
+import type { Link } from './faults.ts'
+import { execute, get, put } from './kv.ts'
+import { beginRenewal, judgeRenewal } from './leases.ts'
+import type { LeaseRecord } from './ledger.ts'
+import type { Machine } from './machine.ts'
+import type { Operator } from './operator.ts'
+import type { Outage } from './scenario.ts'
+import { catchUpSlowly } from './slow-link.ts'
+import type { World } from './world.ts'
 
 export const ELECTION_MS = 1000
 /** Latency of a call that meets no outage. */

@@ -7,12 +7,12 @@
 // stalled one may hold up writes during the cooldown of transfers. A seed judges the adaptation to one of its changes.
 // No pressure lasts for the two minutes after which a leader with a slow disk gives way. VERBOSE=1 prints the timeline.
 
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { Bystander, CALL_MS, CHANGE_MS, KINDS, WRITES } from './bystander.js'
-import { type Client, KV, MAINTENANCE } from './client.js'
-import { prefix } from './kv.js'
-import { WATCH, bytes, bytesOf } from './ledger.js'
-import type { Machine } from './machine.js'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { Bystander, CALL_MS, CHANGE_MS, KINDS, WRITES } from './bystander.ts'
+import { type Client, KV, MAINTENANCE } from './client.ts'
+import { prefix } from './kv.ts'
+import { WATCH, bytes, bytesOf } from './ledger.ts'
+import type { Machine } from './machine.ts'
 import {
   type Conditions,
   LEAST_MEMORY_MIB,
@@ -21,8 +21,8 @@ import {
   type SlowClients,
   type Writers,
   drawPlan,
-} from './pressures.js'
-import { type Stage, play } from './stage.js'
+} from './pressures.ts'
+import { type Stage, play } from './stage.ts'
 
 const { DeleteRangeRequest, MoveLeaderRequest, PutRequest, RangeRequest, WatchCreateRequest, WatchRequest } =
   etcdserverpb

@@ -2,13 +2,13 @@
 //
 // A change that timed out may be applied at any later time, so each visit has a user and a prefix of its own, and ends there.
 
-import { authpb, etcdserverpb, messageOf } from '#src/proto/index.js'
-import type { KeyRange } from '../../stress/chaos/history.js'
-import { AUTH, Client, type Rpc } from './client.js'
-import { execute, get, prefix, put } from './kv.js'
-import { WATCH, bytesOf, eventOf } from './ledger.js'
-import { type Machine, ROOT_PASSWORD as password } from './machine.js'
-import type { World } from './world.js'
+import { authpb, etcdserverpb, messageOf } from '#src/proto/index.ts'
+import type { KeyRange } from '../../stress/chaos/history.ts'
+import { AUTH, Client, type Rpc } from './client.ts'
+import { execute, get, prefix, put } from './kv.ts'
+import { WATCH, bytesOf, eventOf } from './ledger.ts'
+import { type Machine, ROOT_PASSWORD as password } from './machine.ts'
+import type { World } from './world.ts'
 
 const { READ, WRITE, READWRITE } = authpb.PermissionType
 

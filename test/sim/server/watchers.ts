@@ -3,13 +3,13 @@
 //
 // Another kind of watcher keeps losing its stream, and resumes after the revision in the header.
 
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import type { WatchEvent, WatchSegment } from '../../stress/chaos/history.js'
-import type { CallOptions, Client } from './client.js'
-import { prefix } from './kv.js'
-import { ALL_KEYS, WATCH, bytes, bytesOf, eventOf } from './ledger.js'
-import type { Machine } from './machine.js'
-import type { World } from './world.js'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import type { WatchEvent, WatchSegment } from '../../stress/chaos/history.ts'
+import type { CallOptions, Client } from './client.ts'
+import { prefix } from './kv.ts'
+import { ALL_KEYS, WATCH, bytes, bytesOf, eventOf } from './ledger.ts'
+import type { Machine } from './machine.ts'
+import type { World } from './world.ts'
 
 const { FilterType, WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest } = etcdserverpb
 const RANGES = [ALL_KEYS, prefix('k/'), prefix('k/many/'), { key: 'k/one/0', end: undefined }]

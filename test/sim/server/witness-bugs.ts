@@ -1,11 +1,11 @@
 // Planted bugs in the code around the witness's rules: its disk, its start and its requests (pairs.test.ts).
 
-import { PublishedVoters } from '#src/member/cluster/published-voters.js'
-import { decodeRecord } from '#src/member/witness/record.js'
-import { WitnessRequests } from '#src/member/witness/requests.js'
-import { Wal } from '#src/storage/wal/wal.js'
-import { Bucket } from './bucket.js'
-import { patch } from './patch.js'
+import { PublishedVoters } from '#src/member/cluster/published-voters.ts'
+import { decodeRecord } from '#src/member/witness/record.ts'
+import { WitnessRequests } from '#src/member/witness/requests.ts'
+import { Wal } from '#src/storage/wal/wal.ts'
+import { Bucket } from './bucket.ts'
+import { patch } from './patch.ts'
 
 export const WITNESS_BUGS = {
   'the ticket is not erased on disk': () =>

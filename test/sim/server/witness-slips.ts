@@ -6,11 +6,11 @@
 //   no remedy      a member that does not serve says why
 
 import assert from 'node:assert/strict'
-import { type SeededRandom, seededRandom } from '#support/base.js'
-import { WITNESS } from './bucket.js'
-import type { Machine } from './machine.js'
-import { restoreMember, saveSnapshot } from './slips.js'
-import { type Stage, play } from './stage.js'
+import { type SeededRandom, seededRandom } from '#support/base.ts'
+import { WITNESS } from './bucket.ts'
+import type { Machine } from './machine.ts'
+import { restoreMember, saveSnapshot } from './slips.ts'
+import { type Stage, play } from './stage.ts'
 
 export const WITNESS_SLIPS = [
   'deaf leader',

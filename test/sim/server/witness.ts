@@ -4,14 +4,14 @@
 //   two claims     no two members serve alone at once
 //   stale ticket   a member that has applied a third voter has no ticket from before that on its disk
 
-import { RawNode } from '#src/core/raft/index.js'
-import { WitnessRequests } from '#src/member/witness/requests.js'
-import { decodeTicket } from '#src/member/witness/ticket.js'
-import { TICKET_FILE } from '#src/storage/index.js'
-import { DATA_DIR } from './disks.js'
-import type { Machine } from './machine.js'
-import { patch } from './patch.js'
-import type { World } from './world.js'
+import { RawNode } from '#src/core/raft/index.ts'
+import { WitnessRequests } from '#src/member/witness/requests.ts'
+import { decodeTicket } from '#src/member/witness/ticket.ts'
+import { TICKET_FILE } from '#src/storage/index.ts'
+import { DATA_DIR } from './disks.ts'
+import type { Machine } from './machine.ts'
+import { patch } from './patch.ts'
+import type { World } from './world.ts'
 
 const TICKET_PATH = `${DATA_DIR}/member/snap/${TICKET_FILE}`
 

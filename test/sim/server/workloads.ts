@@ -4,18 +4,18 @@
 // keep reading at a leader that is cut off, or at a follower that lags. The history is checked at the end, and before
 // each runbook that may lose writes.
 
-import { type LeaseId, leaseId } from '#src/base/index.js'
-import { etcdserverpb, messageOf, v3electionpb, v3lockpb } from '#src/proto/index.js'
-import { type CallOptions, Client, GAVE_UP, KV, LEASE, MAINTENANCE, type Outcome, rpcsOf } from './client.js'
-import { type Plan, execute, get, prefix, put, remove, spell } from './kv.js'
-import { LONG_SECONDS, beginRenewal, grant, judgeRenewal } from './leases.js'
-import { type LeaseRecord, WATCH, bytes, keyValueOf } from './ledger.js'
-import type { Machine } from './machine.js'
-import { query } from './queries.js'
-import { Sessions } from './sessions.js'
-import { Guest } from './users.js'
-import { WatchStream, resumeAfterHeaders } from './watchers.js'
-import type { World } from './world.js'
+import { type LeaseId, leaseId } from '#src/base/index.ts'
+import { etcdserverpb, messageOf, v3electionpb, v3lockpb } from '#src/proto/index.ts'
+import { type CallOptions, Client, GAVE_UP, KV, LEASE, MAINTENANCE, type Outcome, rpcsOf } from './client.ts'
+import { type Plan, execute, get, prefix, put, remove, spell } from './kv.ts'
+import { LONG_SECONDS, beginRenewal, grant, judgeRenewal } from './leases.ts'
+import { type LeaseRecord, WATCH, bytes, keyValueOf } from './ledger.ts'
+import type { Machine } from './machine.ts'
+import { query } from './queries.ts'
+import { Sessions } from './sessions.ts'
+import { Guest } from './users.ts'
+import { WatchStream, resumeAfterHeaders } from './watchers.ts'
+import type { World } from './world.ts'
 
 const LOCK = rpcsOf(v3lockpb.LockService)
 const ELECTION = rpcsOf(v3electionpb.ElectionService)

@@ -1,14 +1,14 @@
 // Members with identical command lines stay one cluster, whatever happens to them, without any `member` command. SEED
 // repeats a run's choices; STEPS=100 is the long run, for each start.
 import t from 'tap'
-import { runSeed, seededRandom } from '#support/base.js'
-import { connect } from '#src/index.js'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import { Programs } from '../client-chaos/programs.js'
-import { delay } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { APP, Slots } from './slots.js'
-import { STEPS, launchAll } from './steps.js'
+import { runSeed, seededRandom } from '#support/base.ts'
+import { connect } from '#src/index.ts'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.ts'
+import { Programs } from '../client-chaos/programs.ts'
+import { delay } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { APP, Slots } from './slots.ts'
+import { STEPS, launchAll } from './steps.ts'
 
 const SEED = runSeed()
 const STEPS_MAX = Number(process.env.STEPS ?? 2)

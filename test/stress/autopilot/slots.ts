@@ -1,11 +1,11 @@
 // Slots for members that all have the same command line, and a cluster that runs in the first `size` of them.
-import type { CertificateLab } from '#support/net/tls/certificates.js'
-import type { ClusterMember } from '../../support/cluster.js'
-import type { HashKVResponse, MemberListResponse } from '../../support/messages.js'
-import { quorateCommand } from '../../support/quorate-command.js'
-import { secured } from '../../support/secure-cluster.js'
-import { waitFor } from '../../support/wait.js'
-import type { Workbench } from '../../support/workbench.js'
+import type { CertificateLab } from '#support/net/tls/certificates.ts'
+import type { ClusterMember } from '../../support/cluster.ts'
+import type { HashKVResponse, MemberListResponse } from '../../support/messages.ts'
+import { quorateCommand } from '../../support/quorate-command.ts'
+import { secured } from '../../support/secure-cluster.ts'
+import { waitFor } from '../../support/wait.ts'
+import type { Workbench } from '../../support/workbench.ts'
 
 const PLACES = 5
 /** Two members join one after the other, each with pauses of seconds, on a machine that does much else. */

@@ -1,8 +1,8 @@
 // Steps of an operator, and of bad luck. Each leaves all wanted members running; what follows is the members' own work.
-import type { SeededRandom } from '#support/base.js'
-import type { ClusterMember } from '../../support/cluster.js'
-import { delay } from '../../support/wait.js'
-import type { Slots } from './slots.js'
+import type { SeededRandom } from '#support/base.ts'
+import type { ClusterMember } from '../../support/cluster.ts'
+import { delay } from '../../support/wait.ts'
+import type { Slots } from './slots.ts'
 
 const PAUSE_MS_MAX = 2_000
 const STOP_MS_MAX = 8_000

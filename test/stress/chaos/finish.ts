@@ -1,14 +1,14 @@
 // Collects the final state of all members, after the load has ended and all links are open.
-import type { ClusterMember } from '../../support/cluster.js'
-import { GrpcClient } from '../../support/grpc-client.js'
-import type { HashKVResponse, RangeResponse, WatchResponse } from '../../support/messages.js'
-import { HANG_MS, waitFor } from '../../support/wait.js'
-import type { Finish } from './check/index.js'
-import type { MemberHash } from './check/members.js'
-import { FIRST_REVISION, type Change } from './check/truth.js'
-import { violation, type Violation } from './check/violation.js'
-import type { ChaosCluster } from './cluster/cluster.js'
-import { readEvent, type Watchers } from './watchers.js'
+import type { ClusterMember } from '../../support/cluster.ts'
+import { GrpcClient } from '../../support/grpc-client.ts'
+import type { HashKVResponse, RangeResponse, WatchResponse } from '../../support/messages.ts'
+import { HANG_MS, waitFor } from '../../support/wait.ts'
+import type { Finish } from './check/index.ts'
+import type { MemberHash } from './check/members.ts'
+import { FIRST_REVISION, type Change } from './check/truth.ts'
+import { violation, type Violation } from './check/violation.ts'
+import type { ChaosCluster } from './cluster/cluster.ts'
+import { readEvent, type Watchers } from './watchers.ts'
 
 const WATCHERS_TIMEOUT_MS = 20_000
 const EVERYTHING = { key: Buffer.of(0), range_end: Buffer.of(0) }

@@ -1,10 +1,10 @@
 // Clients of a chaos run: each sends one call at a time, on a few shared keys, with unique values.
-import type { SeededRandom } from '#support/base.js'
-import type { ClusterMember } from '../../support/cluster.js'
-import type { GrpcClient } from '../../support/grpc-client.js'
-import { delay } from '../../support/wait.js'
-import type { Request } from './history.js'
-import type { Recorder } from './recorder.js'
+import type { SeededRandom } from '#support/base.ts'
+import type { ClusterMember } from '../../support/cluster.ts'
+import type { GrpcClient } from '../../support/grpc-client.ts'
+import { delay } from '../../support/wait.ts'
+import type { Request } from './history.ts'
+import type { Recorder } from './recorder.ts'
 
 export const KEYS = Array.from({ length: 10 }, (_, i) => `k${i}`)
 export const ALL_KEYS = { key: 'k', end: 'l' }

@@ -2,12 +2,12 @@
 import { mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { percentile } from './check/timing.js'
-import type { ReferenceVersion } from '../../support/reference-etcd.js'
-import type { Subject } from './cluster/cluster.js'
-import { FAULTS, type Fault, fits } from './faults/index.js'
-import type { Plant } from './recorder.js'
-import { runFault, type RunReport, type Store } from './run.js'
+import { percentile } from './check/timing.ts'
+import type { ReferenceVersion } from '../../support/reference-etcd.ts'
+import type { Subject } from './cluster/cluster.ts'
+import { FAULTS, type Fault, fits } from './faults/index.ts'
+import type { Plant } from './recorder.ts'
+import { runFault, type RunReport, type Store } from './run.ts'
 
 const VIOLATIONS_SHOWN_MAX = 10
 

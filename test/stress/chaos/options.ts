@@ -1,9 +1,9 @@
 // Flags of `npm run chaos`, which scripts/chaos.mjs lists.
 import { parseArgs } from 'node:util'
-import { runSeed } from '#support/base.js'
-import type { ReferenceVersion } from '../../support/reference-etcd.js'
-import { type ChaosOptions, chooseFaults, PLANTS } from './main.js'
-import { STORES, type Store } from './run.js'
+import { runSeed } from '#support/base.ts'
+import type { ReferenceVersion } from '../../support/reference-etcd.ts'
+import { type ChaosOptions, chooseFaults, PLANTS } from './main.ts'
+import { STORES, type Store } from './run.ts'
 
 const VERSIONS: readonly ReferenceVersion[] = ['3.5', '3.6', '3.7']
 

@@ -1,6 +1,6 @@
 // Sends calls, and records them with their responses in a history.
-import type { ClusterMember } from '../../support/cluster.js'
-import { CallFailure, type GrpcClient } from '../../support/grpc-client.js'
+import type { ClusterMember } from '../../support/cluster.ts'
+import { CallFailure, type GrpcClient } from '../../support/grpc-client.ts'
 import type {
   DeleteRangeResponse,
   KeyValue as WireKeyValue,
@@ -8,7 +8,7 @@ import type {
   RangeResponse,
   ResponseOp,
   TxnResponse,
-} from '../../support/messages.js'
+} from '../../support/messages.ts'
 import {
   nowMs,
   type Action,
@@ -18,7 +18,7 @@ import {
   type KeyValue,
   type Operation,
   type Request,
-} from './history.js'
+} from './history.ts'
 
 /**
  * A planted bug, to check that real runs reveal it. `stale-reads`: linearizable reads are sent as serializable ones.

@@ -1,13 +1,13 @@
 // Watchers of a chaos run: each keeps a watch open, records every message, and resumes after the newest revision it
 // knows when the stream ends.
-import type { SeededRandom } from '#support/base.js'
-import type { ClusterMember } from '../../support/cluster.js'
-import { GrpcClient, type Stream } from '../../support/grpc-client.js'
-import type { Event, WatchResponse } from '../../support/messages.js'
-import { delay } from '../../support/wait.js'
-import { nowMs, type WatchEvent, type WatchFilter, type WatchSegment } from './history.js'
-import { ALL_KEYS, KEYS } from './load.js'
-import { keyRangeMessage, readKeyValue, type Recorder } from './recorder.js'
+import type { SeededRandom } from '#support/base.ts'
+import type { ClusterMember } from '../../support/cluster.ts'
+import { GrpcClient, type Stream } from '../../support/grpc-client.ts'
+import type { Event, WatchResponse } from '../../support/messages.ts'
+import { delay } from '../../support/wait.ts'
+import { nowMs, type WatchEvent, type WatchFilter, type WatchSegment } from './history.ts'
+import { ALL_KEYS, KEYS } from './load.ts'
+import { keyRangeMessage, readKeyValue, type Recorder } from './recorder.ts'
 
 const PAUSE_BEFORE_RESUMING_MS = 100
 /** A silent stream is replaced after this time: there are progress notices every second. */

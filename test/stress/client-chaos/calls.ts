@@ -1,6 +1,6 @@
 // Calls of the clients in a chaos run: each has to end in its time, and may fail only as the manual says.
 import { monitorEventLoopDelay } from 'node:perf_hooks'
-import { type ErrorCode, EtcdError } from '#src/index.js'
+import { type ErrorCode, EtcdError } from '#src/index.ts'
 
 export const TIMEOUT_MS = 4_000
 /** Part of the timeout by which a call may be late: a lock that was not acquired has to leave the queue. */

@@ -3,11 +3,11 @@
 //
 // Runs: alone
 import t from 'tap'
-import { runSeed } from '#support/base.js'
-import { missingReference } from '../../support/reference-etcd.js'
-import { Workbench } from '../../support/workbench.js'
-import type { Subject } from './cluster.js'
-import { runClients } from './run.js'
+import { runSeed } from '#support/base.ts'
+import { missingReference } from '../../support/reference-etcd.ts'
+import { Workbench } from '../../support/workbench.ts'
+import type { Subject } from './cluster.ts'
+import { runClients } from './run.ts'
 
 const SEED = runSeed()
 const SECONDS = Number(process.env.SECONDS ?? 12)

@@ -1,11 +1,11 @@
 // Three members whose connections to each other and to clients go through proxies, and the faults to inject.
-import type { SeededRandom } from '#support/base.js'
-import { Network } from '../chaos/cluster/network.js'
-import { type Relay, relayTo } from '../../integration/embed/relay.js'
-import { Cluster, type ClusterMember, freeAddress } from '../../support/cluster.js'
-import type { ServerKind } from '../../support/server.js'
-import { delay, waitFor } from '../../support/wait.js'
-import type { Workbench } from '../../support/workbench.js'
+import type { SeededRandom } from '#support/base.ts'
+import { Network } from '../chaos/cluster/network.ts'
+import { type Relay, relayTo } from '../../integration/embed/relay.ts'
+import { Cluster, type ClusterMember, freeAddress } from '../../support/cluster.ts'
+import type { ServerKind } from '../../support/server.ts'
+import { delay, waitFor } from '../../support/wait.ts'
+import type { Workbench } from '../../support/workbench.ts'
 
 const SIZE = 3
 const PAUSE_MS_MIN = 300

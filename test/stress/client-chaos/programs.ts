@@ -1,12 +1,12 @@
 // Programs that use the client, each with several tasks, and the comparison of what they saw with the store's history.
-import type { SeededRandom } from '#support/base.js'
-import type { EtcdClient, Lease, Lock } from '#src/index.js'
-import type { ClusterMember } from '../../support/cluster.js'
-import { delay, waitFor } from '../../support/wait.js'
-import { Calls } from './calls.js'
-import { Truth } from './truth.js'
-import { Following, type Viewer, Watching } from './viewers.js'
-import { TTL_S, type Work, count, lead, observe, stay, takeLock, write } from './workers.js'
+import type { SeededRandom } from '#support/base.ts'
+import type { EtcdClient, Lease, Lock } from '#src/index.ts'
+import type { ClusterMember } from '../../support/cluster.ts'
+import { delay, waitFor } from '../../support/wait.ts'
+import { Calls } from './calls.ts'
+import { Truth } from './truth.ts'
+import { Following, type Viewer, Watching } from './viewers.ts'
+import { TTL_S, type Work, count, lead, observe, stay, takeLock, write } from './workers.ts'
 
 const PROBLEMS_MAX = 20
 

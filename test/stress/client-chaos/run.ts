@@ -2,13 +2,13 @@
 // compared with the store's history.
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { seededRandom } from '#support/base.js'
-import { connect } from '#src/index.js'
-import { delay } from '../../support/wait.js'
-import type { Workbench } from '../../support/workbench.js'
-import { TIMEOUT_MS } from './calls.js'
-import { FAULTS, type Subject, startProxiedCluster } from './cluster.js'
-import { Programs } from './programs.js'
+import { seededRandom } from '#support/base.ts'
+import { connect } from '#src/index.ts'
+import { delay } from '../../support/wait.ts'
+import type { Workbench } from '../../support/workbench.ts'
+import { TIMEOUT_MS } from './calls.ts'
+import { FAULTS, type Subject, startProxiedCluster } from './cluster.ts'
+import { Programs } from './programs.ts'
 
 const CLIENTS = 20
 const CALM_MS = 500

@@ -1,9 +1,9 @@
 // The store's history, read round by round without the client under test, and the rules that hold for it.
-import type { KeyValue } from '../chaos/history.js'
-import { readEvent } from '../chaos/watchers.js'
-import type { ClusterMember } from '../../support/cluster.js'
-import type { GrpcClient } from '../../support/grpc-client.js'
-import type { PutResponse, WatchResponse } from '../../support/messages.js'
+import type { KeyValue } from '../chaos/history.ts'
+import { readEvent } from '../chaos/watchers.ts'
+import type { ClusterMember } from '../../support/cluster.ts'
+import type { GrpcClient } from '../../support/grpc-client.ts'
+import type { PutResponse, WatchResponse } from '../../support/messages.ts'
 
 const CALL_MS = 5_000
 const EVERYTHING = { key: Buffer.of(0), range_end: Buffer.of(0) }

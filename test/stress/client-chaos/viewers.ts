@@ -1,9 +1,9 @@
 // Watches, followed maps and observers, each compared with the store's history.
-import type { SeededRandom } from '#support/base.js'
-import { type EtcdClient, EtcdError, type LiveMap, type Watch, type WatchEvent } from '#src/index.js'
-import { delay } from '../../support/wait.js'
-import type { Calls } from './calls.js'
-import { MARK, type Truth, describeChange } from './truth.js'
+import type { SeededRandom } from '#support/base.ts'
+import { type EtcdClient, EtcdError, type LiveMap, type Watch, type WatchEvent } from '#src/index.ts'
+import { delay } from '../../support/wait.ts'
+import type { Calls } from './calls.ts'
+import { MARK, type Truth, describeChange } from './truth.ts'
 
 const PREFIX = 'data/'
 

@@ -1,8 +1,8 @@
 // Work of one client: each function is a loop that runs until the client is closed.
-import type { SeededRandom } from '#support/base.js'
-import type { EtcdClient, Lease, Lock } from '#src/index.js'
-import { delay } from '../../support/wait.js'
-import { type Calls, TIMEOUT_MS } from './calls.js'
+import type { SeededRandom } from '#support/base.ts'
+import type { EtcdClient, Lease, Lock } from '#src/index.ts'
+import { delay } from '../../support/wait.ts'
+import { type Calls, TIMEOUT_MS } from './calls.ts'
 
 const KEYS = 10
 const PAUSE_MS_MAX = 400

@@ -1,6 +1,6 @@
 // A thread that runs attacks, so that its work does not affect the measured delays of the well-behaved client.
 import { parentPort, workerData } from 'node:worker_threads'
-import { ATTACKS, run } from './attacks.js'
+import { ATTACKS, run } from './attacks.ts'
 
 const { name, port } = workerData as { name: string; port: number }
 const attack = ATTACKS.find((one) => one.name === name)

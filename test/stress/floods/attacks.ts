@@ -1,6 +1,6 @@
 // Attacks on an HTTP/2 server, each large enough to be disconnected or to reach a limit.
 import { connect } from 'node:net'
-import { RawClient, frame, hex, literal, setting, uint32 } from '#support/net/http2.js'
+import { RawClient, frame, hex, literal, setting, uint32 } from '#support/net/http2.ts'
 
 const RANGE = '/etcdserverpb.KV/Range'
 const CALL = Buffer.concat([

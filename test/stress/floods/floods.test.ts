@@ -7,10 +7,9 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Worker } from 'node:worker_threads'
 import t from 'tap'
-import { repositoryRoot } from '../../support/repository.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { ATTACKS, type AttackResult, isServed } from './attacks.js'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { ATTACKS, type AttackResult, isServed } from './attacks.ts'
 
 const skip = process.platform === 'linux' ? false : 'memory and CPU time are read from /proc'
 const RANGE = '/etcdserverpb.KV/Range'
@@ -46,7 +45,7 @@ t.test('survives floods', { skip }, async (t) => {
     await t.test(attack.name, async (t) => {
       writeFileSync(`/proc/${server.pid}/clear_refs`, '5')
       const before = processOf(server.pid)
-      const worker = new Worker(join(repositoryRoot, 'dist-test/test/stress/floods/attacker.js'), {
+      const worker = new Worker(join(import.meta.dirname, 'attacker.ts'), {
         workerData: { name: attack.name, port: server.clientPort },
       })
       let result: AttackResult | undefined

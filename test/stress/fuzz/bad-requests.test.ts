@@ -1,9 +1,9 @@
 // Invalid requests: each must be refused with the code and text of etcd 3.7, without any effect.
 import { status } from '@grpc/grpc-js'
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { GrpcClient } from '../../support/grpc-client.js'
-import { Workbench } from '../../support/workbench.js'
+import { matches } from '#support/match.ts'
+import { GrpcClient } from '../../support/grpc-client.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const key = (text: string): Buffer => Buffer.from(text)
 const put = (name: string): object => ({ request_put: { key: key(name), value: key('v') } })

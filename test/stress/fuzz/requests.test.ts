@@ -2,9 +2,9 @@
 // requests must not change the store. REQUESTS=100000 for a long run, SEED to replay one.
 import { status } from '@grpc/grpc-js'
 import t from 'tap'
-import { runSeed, seededRandom, type SeededRandom } from '#support/base.js'
-import { GrpcClient, encodeRequest } from '../../support/grpc-client.js'
-import { Workbench } from '../../support/workbench.js'
+import { runSeed, seededRandom, type SeededRandom } from '#support/base.ts'
+import { GrpcClient, encodeRequest } from '../../support/grpc-client.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const requests = Number(process.env.REQUESTS ?? 10_000)
 const seed = runSeed()

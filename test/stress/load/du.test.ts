@@ -2,9 +2,9 @@
 //
 // Runs: alone
 import t from 'tap'
-import { fill, Operator, type Du } from '../../integration/inspect/support.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { fill, Operator, type Du } from '../../integration/inspect/support.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const KEYS = 1_000_000
 const KINDS = ['pods', 'events', 'secrets', 'leases', 'configmaps']

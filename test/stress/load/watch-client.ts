@@ -1,8 +1,8 @@
 // Watchers of a client: check the rules of delivery on arrival and record all events for the final comparison.
-import type { GrpcClient, Stream } from '../../support/grpc-client.js'
-import type { WatchResponse } from '../../support/messages.js'
-import { waitFor } from '../../support/wait.js'
-import { eventDigest, type LoggedChange, prevDigest } from './write-log.js'
+import type { GrpcClient, Stream } from '../../support/grpc-client.ts'
+import type { WatchResponse } from '../../support/messages.ts'
+import { waitFor } from '../../support/wait.ts'
+import { eventDigest, type LoggedChange, prevDigest } from './write-log.ts'
 
 const UNLIMITED = { timeoutMs: Infinity }
 

@@ -4,13 +4,13 @@
 //
 // Runs: alone
 import t from 'tap'
-import { seededRandom, type SeededRandom } from '#support/base.js'
-import { GrpcClient } from '../../support/grpc-client.js'
-import type { DeleteRangeResponse, PutResponse, RangeResponse, TxnResponse } from '../../support/messages.js'
-import { delay } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
-import { ClientStream, type WatchSpec } from './watch-client.js'
-import { valueBytes, type WrittenKey, WriteLog } from './write-log.js'
+import { seededRandom, type SeededRandom } from '#support/base.ts'
+import { GrpcClient } from '../../support/grpc-client.ts'
+import type { DeleteRangeResponse, PutResponse, RangeResponse, TxnResponse } from '../../support/messages.ts'
+import { delay } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
+import { ClientStream, type WatchSpec } from './watch-client.ts'
+import { valueBytes, type WrittenKey, WriteLog } from './write-log.ts'
 
 const WRITES = process.env.FULL === '1' ? 100_000 : 10_000
 const HISTORY_WRITES = 1000

@@ -1,5 +1,5 @@
 // Records writes by revision, and computes the events that a watcher of a range must get.
-import type { Event, KeyValue } from '../../support/messages.js'
+import type { Event, KeyValue } from '../../support/messages.ts'
 
 /** One change in the form of an event. */
 export interface LoggedChange {

@@ -1,13 +1,13 @@
 // A member under a limit of 256 MiB meets a full key index, slow watchers and large requests at the same time.
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
-import { Cluster } from '../../support/cluster.js'
-import { GrpcClient } from '../../support/grpc-client.js'
-import { MemoryGroup, anonymousBytes } from '../../support/memory-group.js'
-import type { RangeResponse, WatchResponse } from '../../support/messages.js'
-import { LONG_REQUEST_TIMEOUT } from '../../support/server.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { Cluster } from '../../support/cluster.ts'
+import { GrpcClient } from '../../support/grpc-client.ts'
+import { MemoryGroup, anonymousBytes } from '../../support/memory-group.ts'
+import type { RangeResponse, WatchResponse } from '../../support/messages.ts'
+import { LONG_REQUEST_TIMEOUT } from '../../support/server.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const MIB = 1024 * 1024
 const LIMIT_BYTES = 256 * MIB

@@ -2,13 +2,13 @@
 // This takes about twelve minutes, mostly of waiting.
 import { existsSync, renameSync, writeFileSync } from 'node:fs'
 import t from 'tap'
-import { CertificateLab } from '#support/net/tls/certificates.js'
-import { anonymousBytes } from '../../support/memory-group.js'
-import type { PutResponse } from '../../support/messages.js'
-import { programWith } from '../../support/program.js'
-import { secured } from '../../support/secure-cluster.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { CertificateLab } from '#support/net/tls/certificates.ts'
+import { anonymousBytes } from '../../support/memory-group.ts'
+import type { PutResponse } from '../../support/messages.ts'
+import { programWith } from '../../support/program.ts'
+import { secured } from '../../support/secure-cluster.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const MIB = 2 ** 20
 const SNAPSHOTS = 1000

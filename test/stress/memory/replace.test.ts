@@ -3,11 +3,11 @@
 //
 //   QUORATE_MEMORY_FULL=1    512 MiB each and a store of 2 GB, which takes some minutes; default 256 MiB and 300 MB
 import t from 'tap'
-import { containing } from '#support/match.js'
-import { Cluster, type ClusterMember } from '../../support/cluster.js'
-import { MemoryGroup, anonymousBytes } from '../../support/memory-group.js'
-import { delay, waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { containing } from '#support/match.ts'
+import { Cluster, type ClusterMember } from '../../support/cluster.ts'
+import { MemoryGroup, anonymousBytes } from '../../support/memory-group.ts'
+import { delay, waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const MIB = 1024 * 1024
 const IS_FULL = process.env['QUORATE_MEMORY_FULL'] === '1'

@@ -1,11 +1,11 @@
 // The limit of a member's cgroup changes while it runs, as by an in-place resize of its pod.
 import { readFileSync, writeFileSync } from 'node:fs'
 import t from 'tap'
-import { freePort } from '../../support/ports.js'
-import { MemoryGroup } from '../../support/memory-group.js'
-import { serverCommand } from '../../support/server.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { freePort } from '../../support/ports.ts'
+import { MemoryGroup } from '../../support/memory-group.ts'
+import { serverCommand } from '../../support/server.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 const MIB = 2 ** 20
 const group = new MemoryGroup(1024 * MIB)

@@ -1,7 +1,7 @@
 // Clients of a soak run: residents stay connected for the whole run, and visitors come and go. Neither keeps a history.
 import assert from 'node:assert/strict'
-import type { SeededRandom } from '#support/base.js'
-import type { LeaseKeepAliveResponse, PutResponse, RangeResponse, WatchResponse } from '../../support/messages.js'
+import type { SeededRandom } from '#support/base.ts'
+import type { LeaseKeepAliveResponse, PutResponse, RangeResponse, WatchResponse } from '../../support/messages.ts'
 import {
   type Connection,
   type Duplex,
@@ -11,8 +11,8 @@ import {
   connect,
   ignoring,
   persist,
-} from './connection.js'
-import { USER } from './deployment.js'
+} from './connection.ts'
+import { USER } from './deployment.ts'
 
 /** Outlasts every pause. */
 const LONG_TTL_SECONDS = 600

@@ -5,8 +5,8 @@ import { Agent, request } from 'node:https'
 import { createInterface } from 'node:readline'
 import { status } from '@grpc/grpc-js'
 import { WebSocket } from 'ws'
-import { CallFailure, GrpcClient, type GrpcClientOptions } from '../../support/grpc-client.js'
-import { HANG_MS, waitFor, within } from '../../support/wait.js'
+import { CallFailure, GrpcClient, type GrpcClientOptions } from '../../support/grpc-client.ts'
+import { HANG_MS, waitFor, within } from '../../support/wait.ts'
 
 const PATHS = {
   'Auth/Authenticate': 'auth/authenticate',

@@ -1,5 +1,5 @@
 // Judges the figures of one process at each pause against those of its warm-up.
-import type { Figures } from './measure.js'
+import type { Figures } from './measure.ts'
 
 const KIB = 1024
 const MIB = 1024 * KIB

@@ -4,8 +4,8 @@ import http from 'node:http'
 import https from 'node:https'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { HANG_MS } from '../../support/wait.js'
-import type { Route } from './connection.js'
+import { HANG_MS } from '../../support/wait.ts'
+import type { Route } from './connection.ts'
 
 export interface Subject {
   readonly name: string

@@ -2,9 +2,9 @@
 //
 // Runs: gate
 import t from 'tap'
-import { runSeed } from '#support/base.js'
-import { Growth } from './growth.js'
-import { soak } from './run.js'
+import { runSeed } from '#support/base.ts'
+import { Growth } from './growth.ts'
+import { soak } from './run.ts'
 
 const MIB = 2 ** 20
 

@@ -1,13 +1,13 @@
 // The load of a soak run. Clients pause between their steps, so that a run can share its machine.
-import type { SeededRandom } from '#support/base.js'
-import type { LeaseLeasesResponse, PutResponse } from '../../support/messages.js'
-import { delay, waitFor } from '../../support/wait.js'
-import type { Workbench } from '../../support/workbench.js'
-import { Load } from '../chaos/load.js'
-import { Recorder } from '../chaos/recorder.js'
-import { type Counts, Resident, Session, visit } from './clients.js'
-import { type Route, base64, ignoring } from './connection.js'
-import { type Deployment, asRoot } from './deployment.js'
+import type { SeededRandom } from '#support/base.ts'
+import type { LeaseLeasesResponse, PutResponse } from '../../support/messages.ts'
+import { delay, waitFor } from '../../support/wait.ts'
+import type { Workbench } from '../../support/workbench.ts'
+import { Load } from '../chaos/load.ts'
+import { Recorder } from '../chaos/recorder.ts'
+import { type Counts, Resident, Session, visit } from './clients.ts'
+import { type Route, base64, ignoring } from './connection.ts'
+import { type Deployment, asRoot } from './deployment.ts'
 
 /** Mean pause after a step. */
 const PAUSES_MS = {

@@ -3,15 +3,15 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { chmodSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { nodeFileSystem } from '#src/host/index.js'
-import { seededRandom } from '#support/base.js'
-import { missingCompiler } from '../../crash/failing-disk.js'
-import { Archivers } from '../../integration/backup/archivers.js'
-import { cleanEnvironment } from '../../support/child.js'
-import { GrpcClient } from '../../support/grpc-client.js'
-import { missing, repositoryRoot } from '../../support/repository.js'
-import { waitFor } from '../../support/wait.js'
-import { Workbench } from '../../support/workbench.js'
+import { nodeFileSystem } from '#src/host/index.ts'
+import { seededRandom } from '#support/base.ts'
+import { missingCompiler } from '../../crash/failing-disk.ts'
+import { Archivers } from '../../integration/backup/archivers.ts'
+import { cleanEnvironment } from '../../support/child.ts'
+import { GrpcClient } from '../../support/grpc-client.ts'
+import { missing, repositoryRoot } from '../../support/repository.ts'
+import { waitFor } from '../../support/wait.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 function environmentWith(workbench: Workbench, rules: Record<string, string>): Record<string, string> {
   const library = join(workbench.directory(), 'file-systems.so')
@@ -31,7 +31,7 @@ await t.test('on SMB they work, and keep others out', { skip: missingCompiler() 
   const lockFromAfar = (call: string): string => {
     const code = `
       import { openSync } from 'node:fs'
-      import { lockFarByte, lockOpenFile } from ${JSON.stringify(import.meta.resolve('#src/host/libc.js'))}
+      import { lockFarByte, lockOpenFile } from ${JSON.stringify(import.meta.resolve('#src/host/libc.ts'))}
       const fd = openSync(${JSON.stringify(segment())}, 'r+')
       process.stdout.write(${call})`
     return spawnSync(process.execPath, ['--input-type=module', '-e', code], { encoding: 'utf8' }).stdout
@@ -70,8 +70,8 @@ await t.test('on NFS 4 a lock keeps other machines out', { skip: missingCompiler
     '--input-type=module',
     '-e',
     `import { openSync } from 'node:fs'
-    import { lockFile } from ${JSON.stringify(import.meta.resolve('#src/host/file-lock.js'))}
-    import { lockOpenFile } from ${JSON.stringify(import.meta.resolve('#src/host/libc.js'))}
+    import { lockFile } from ${JSON.stringify(import.meta.resolve('#src/host/file-lock.ts'))}
+    import { lockOpenFile } from ${JSON.stringify(import.meta.resolve('#src/host/libc.ts'))}
     const path = ${JSON.stringify(path)}
     const lock = (path) => lockFile(path).then(() => 'locked', (error) => error.name)
     ${code}`,

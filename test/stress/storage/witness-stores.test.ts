@@ -1,14 +1,14 @@
 // What real S3 servers do with the conditional writes of the witness.
 
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { acceptedConditions } from '../../integration/witness/conditions.js'
-import { STEADY_LEADER } from '../../support/cluster.js'
-import { ObjectStorage, storageEnvironment } from '../../support/object-storage.js'
-import { missing } from '../../support/repository.js'
-import { waitForLog } from '../../support/wait.js'
-import { WITNESS_FLAG, waitForWitness, waitProtected, warningsOfWitness, witnessOf } from '../../support/witness.js'
-import { Workbench } from '../../support/workbench.js'
+import { matches } from '#support/match.ts'
+import { acceptedConditions } from '../../integration/witness/conditions.ts'
+import { STEADY_LEADER } from '../../support/cluster.ts'
+import { ObjectStorage, storageEnvironment } from '../../support/object-storage.ts'
+import { missing } from '../../support/repository.ts'
+import { waitForLog } from '../../support/wait.ts'
+import { WITNESS_FLAG, waitForWitness, waitProtected, warningsOfWitness, witnessOf } from '../../support/witness.ts'
+import { Workbench } from '../../support/workbench.ts'
 
 t.test('MinIO honours conditions, except on a missing object', { skip: missing('minio') }, async (t) => {
   t.same(await acceptedConditions(t, ObjectStorage.startMinio), ['a tag for a missing object'])

@@ -1,6 +1,6 @@
 // Runs: quick
 import t from 'tap'
-import { hasFixedSeeds, runSeed, seededRandom, seedsToRun } from './base.js'
+import { hasFixedSeeds, runSeed, seededRandom, seedsToRun } from './base.ts'
 
 t.test('a seed gives the same sequence for good', async (t) => {
   const random = seededRandom(1)

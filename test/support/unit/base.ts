@@ -3,8 +3,8 @@
 //   SEED=n     first seed; default 1, so that the verdict depends on the commit alone. `npm run search` draws others.
 //   SEEDS=n    number of seeds in tests that try many (`seedsToRun`)
 import { setTimeout as delay } from 'node:timers/promises'
-import { HANG_MS } from './hang.js'
-import './poison.js'
+import { HANG_MS } from './hang.ts'
+import './poison.ts'
 
 /** Repeatable random numbers. Implements `Random` of env/. Its functions may be destructured. */
 export interface SeededRandom {

@@ -2,8 +2,8 @@
 // For tests of all directories: a clock that they move, so that all that depends on time or turns runs in a fixed order
 // on any machine.
 
-import type { Clock, Timer } from '#src/env/clock.js'
-import './poison.js'
+import type { Clock, Timer } from '#src/env/clock.ts'
+import './poison.ts'
 
 interface Scheduled {
   dueMs: number

@@ -3,7 +3,7 @@
 import { mkdtempSync, realpathSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import './poison.js'
+import './poison.ts'
 
 /** Creates an empty directory, which is removed with its contents when the test ends. */
 export const temporaryDirectory = (t: { teardown(end: () => void): void }, parent = tmpdir()): string => {

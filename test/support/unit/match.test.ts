@@ -1,7 +1,7 @@
 // Runs: quick
 import { inspect } from 'node:util'
 import t from 'tap'
-import { containing, matches, rejects, throws } from './match.js'
+import { containing, matches, rejects, throws } from './match.ts'
 
 /** Stands for a test, and keeps the last failure. */
 class Recorder {

@@ -1,8 +1,8 @@
 // Test support for this directory and for simulations: a log in memory, and waiters and loggers that record their
 // calls.
 
-import { type ClusterId, type Index, type MemberId, NO_INDEX, NO_MEMBER, NO_TERM } from '#src/base/index.js'
-import { MEMBER, PeerUnavailable, type PlanDatabaseFile } from '#src/env/index.js'
+import { type ClusterId, type Index, type MemberId, NO_INDEX, NO_MEMBER, NO_TERM } from '#src/base/index.ts'
+import { MEMBER, PeerUnavailable, type PlanDatabaseFile } from '#src/env/index.ts'
 import type {
   LogEntry,
   LogHardState,
@@ -15,9 +15,9 @@ import type {
   QueryMethod,
   RecoveredLog,
   Status,
-} from '#src/env/index.js'
-import type { etcdserverpb } from '#src/proto/index.js'
-import type { MemberApi } from '#src/member/api.js'
+} from '#src/env/index.ts'
+import type { etcdserverpb } from '#src/proto/index.ts'
+import type { MemberApi } from '#src/member/api.ts'
 
 /** Writes a database file as text: a chunk for each row, then `end`. */
 export const planTextFile: PlanDatabaseFile = async (buckets) => {

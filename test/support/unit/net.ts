@@ -1,6 +1,6 @@
 // Test support for this directory: a clock on real time, a small service of every kind, and ports that serve it.
 
-import { Invoker, type InvokerOptions } from '#src/api/invoker/index.js'
+import { Invoker, type InvokerOptions } from '#src/api/invoker/index.ts'
 import { Client, type ServiceError, credentials } from '@grpc/grpc-js'
 import { connect, type Socket } from 'node:net'
 import {
@@ -15,12 +15,12 @@ import {
   silentLogger,
   streamMethod,
   unaryMethod,
-} from '#src/env/index.js'
-import { FAR_MS } from './env.js'
-import { type ServicePort, ServicePort as Port } from '#src/net/service-port.js'
-import { createGrpcServer } from '#src/net/grpc/index.js'
-import type { GrpcServer, GrpcServerOptions } from '#src/net/grpc-server.js'
-import { type ListenSpec, listenSpecs } from '#src/net/address.js'
+} from '#src/env/index.ts'
+import { FAR_MS } from './env.ts'
+import { type ServicePort, ServicePort as Port } from '#src/net/service-port.ts'
+import { createGrpcServer } from '#src/net/grpc/index.ts'
+import type { GrpcServer, GrpcServerOptions } from '#src/net/grpc-server.ts'
+import { type ListenSpec, listenSpecs } from '#src/net/address.ts'
 
 export const realClock: Clock = {
   monotonicMs: () => performance.now(),

@@ -4,9 +4,9 @@
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import protobuf from 'protobufjs'
-import type { SeededRandom } from './base.js'
-import * as proto from '#src/proto/index.js'
-import type { WireCodec } from '#src/proto/wire.js'
+import type { SeededRandom } from './base.ts'
+import * as proto from '#src/proto/index.ts'
+import type { WireCodec } from '#src/proto/wire.ts'
 
 export interface FieldModel {
   readonly name: string
@@ -59,7 +59,7 @@ export interface MessageUnderTest {
   readonly type: protobuf.Type
 }
 
-export const repositoryRoot = join(import.meta.dirname, '../../../..')
+export const repositoryRoot = join(import.meta.dirname, '../../..')
 
 export interface Suite {
   readonly root: protobuf.Root

@@ -1,6 +1,6 @@
 // Helpers of this directory's tests.
 
-import type { LogFields, Logger } from '#src/env/index.js'
+import type { LogFields, Logger } from '#src/env/index.ts'
 
 export interface WrittenLine {
   readonly level: string

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { systemClock } from '../../../host/index.js'
-import { ClockJumpDetector } from './clock-jump.js'
+import { systemClock } from '../../../host/index.ts'
+import { ClockJumpDetector } from './clock-jump.ts'
 
 t.test('reports a clock that was set ahead once', async (t) => {
   const DAY_MS = 86_400_000

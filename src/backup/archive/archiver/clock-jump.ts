@@ -1,6 +1,6 @@
 // Detects a wall clock that was set ahead. Every file then looks old, and pruning would remove recent backups.
 
-import type { Clock } from '../../../env/index.js'
+import type { Clock } from '../../../env/index.ts'
 
 const JUMP_MS = 3_600_000
 

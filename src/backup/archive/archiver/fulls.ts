@@ -1,20 +1,20 @@
 // Takes full snapshots: at the start of each timeline, then periodically, and after changes that a watch does not
 // report: those of users or roles, and enabling or disabling authentication.
 
-import { errorText } from '../../../base/index.js'
-import type { Endpoint, Endpoints } from '../../../client/index.js'
-import { type Clock, type Logger, pause } from '../../../env/index.js'
-import { verifySnapshotStream } from '../../snapshot/index.js'
-import { etcdserverpb } from '../../../proto/index.js'
-import { type ByteSource, EtcdDatabase, openSnapshot } from '../../../storage/index.js'
-import { type FullSnapshotFile, fullSnapshotName, NAME_TIME_RESOLUTION_MS, timelinesOf } from '../names.js'
-import { stoppableSource } from '../stoppable-source.js'
-import type { ArchiveReader, ArchiveStore } from '../store.js'
-import { AuthSnapshots, type SavedSnapshot } from './auth-snapshots.js'
-import { NO_SNAPSHOT } from './health.js'
-import { type SameClusterCheck, Unproven } from './same-cluster-check.js'
-import type { ArchiverMetrics } from './metrics.js'
-import { type ArchivePosition, type AuthState, readClusterRevision } from './session.js'
+import { errorText } from '../../../base/index.ts'
+import type { Endpoint, Endpoints } from '../../../client/index.ts'
+import { type Clock, type Logger, pause } from '../../../env/index.ts'
+import { verifySnapshotStream } from '../../snapshot/index.ts'
+import { etcdserverpb } from '../../../proto/index.ts'
+import { type ByteSource, EtcdDatabase, openSnapshot } from '../../../storage/index.ts'
+import { type FullSnapshotFile, fullSnapshotName, NAME_TIME_RESOLUTION_MS, timelinesOf } from '../names.ts'
+import { stoppableSource } from '../stoppable-source.ts'
+import type { ArchiveReader, ArchiveStore } from '../store.ts'
+import { AuthSnapshots, type SavedSnapshot } from './auth-snapshots.ts'
+import { NO_SNAPSHOT } from './health.ts'
+import { type SameClusterCheck, Unproven } from './same-cluster-check.ts'
+import type { ArchiverMetrics } from './metrics.ts'
+import { type ArchivePosition, type AuthState, readClusterRevision } from './session.ts'
 
 const LOOK_EVERY_MS = 500
 /** Interval at which the archive is listed: a lifecycle rule or a person may have removed its snapshot. */

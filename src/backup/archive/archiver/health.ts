@@ -1,7 +1,7 @@
 // Tracks the reasons why a backup does not work. The lag alone cannot tell: without a full snapshot, even a current
 // change log restores nothing.
 
-import type { Gauge, LabelledMetrics } from '../../../env/index.js'
+import type { Gauge, LabelledMetrics } from '../../../env/index.ts'
 
 export const NO_SNAPSHOT = 'the archive has no full snapshot from which its newest changes can be restored'
 

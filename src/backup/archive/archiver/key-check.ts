@@ -5,12 +5,12 @@
 // It checks each interval from one full snapshot to the next. The newest interval is read as a restore would read it.
 // Of the others, only the snapshot and the logs at both ends are read, unless a key was just removed.
 
-import { type Clock, type Gauge, KeyRefused, type Logger, type Metrics, pause } from '../../../env/index.js'
-import { Archive } from '../archive.js'
-import { NotInArchive, findCoveringLogs, findPointInTime, isoTime } from '../point-in-time.js'
-import type { FullSnapshotFile, Timeline } from '../names.js'
-import { stoppableSource } from '../stoppable-source.js'
-import type { ArchiveSource } from '../store.js'
+import { type Clock, type Gauge, KeyRefused, type Logger, type Metrics, pause } from '../../../env/index.ts'
+import { Archive } from '../archive.ts'
+import { NotInArchive, findCoveringLogs, findPointInTime, isoTime } from '../point-in-time.ts'
+import type { FullSnapshotFile, Timeline } from '../names.ts'
+import { stoppableSource } from '../stoppable-source.ts'
+import type { ArchiveSource } from '../store.ts'
 
 const LOOK_EVERY_MS = 200
 const RETRY_MS = 10_000

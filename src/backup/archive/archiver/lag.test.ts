@@ -1,5 +1,5 @@
 import t from 'tap'
-import { ArchiveLag } from './lag.js'
+import { ArchiveLag } from './lag.ts'
 
 t.test('the lag is the age of the newest cluster revision that the archive has reached', async (t) => {
   const lag = new ArchiveLag(0)

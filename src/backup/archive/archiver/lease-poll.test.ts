@@ -2,15 +2,15 @@
 
 import assert from 'node:assert/strict'
 import t from 'tap'
-import { ScriptedMember } from '#support/backup/archive/member.js'
-import { forSeeds, hasFixedSeeds, type SeededRandom, seedsToRun } from '#support/base.js'
-import { HandClock } from '#support/env.js'
-import { type LeaseId, leaseId } from '../../../base/index.js'
-import { memorySource } from '../../../storage/index.js'
-import { applyListing, type LeaseTtls } from '../lease-log.js'
-import { scanLog } from '../log-scan.js'
-import { LeasePoll } from './lease-poll.js'
-import type { LogWriter } from './log-writer.js'
+import { ScriptedMember } from '#support/backup/archive/member.ts'
+import { forSeeds, hasFixedSeeds, type SeededRandom, seedsToRun } from '#support/base.ts'
+import { HandClock } from '#support/env.ts'
+import { type LeaseId, leaseId } from '../../../base/index.ts'
+import { memorySource } from '../../../storage/index.ts'
+import { applyListing, type LeaseTtls } from '../lease-log.ts'
+import { scanLog } from '../log-scan.ts'
+import { LeasePoll } from './lease-poll.ts'
+import type { LogWriter } from './log-writer.ts'
 
 async function play(random: SeededRandom): Promise<void> {
   const [clock, member] = [new HandClock(), new ScriptedMember()]

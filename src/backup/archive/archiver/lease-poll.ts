@@ -2,13 +2,13 @@
 // ended or have no keys. When an event names a new lease, its TTL is requested at once, because a short lease may
 // expire before the next listing.
 
-import { type LeaseId } from '../../../base/index.js'
-import type { Endpoint } from '../../../client/index.js'
-import type { Clock } from '../../../env/index.js'
-import { etcdserverpb } from '../../../proto/index.js'
-import { applyListing, encodeLeases, type LeaseTtls } from '../lease-log.js'
-import { encodeRecord, RecordKind } from '../records.js'
-import type { LogWriter } from './log-writer.js'
+import { type LeaseId } from '../../../base/index.ts'
+import type { Endpoint } from '../../../client/index.ts'
+import type { Clock } from '../../../env/index.ts'
+import { etcdserverpb } from '../../../proto/index.ts'
+import { applyListing, encodeLeases, type LeaseTtls } from '../lease-log.ts'
+import { encodeRecord, RecordKind } from '../records.ts'
+import type { LogWriter } from './log-writer.ts'
 
 const { LeaseService } = etcdserverpb
 

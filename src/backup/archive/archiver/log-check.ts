@@ -1,12 +1,12 @@
 // Checks periodically that the archive still has all logs that its newest state needs. Writing does not reveal a loss:
 // appends to an open file still succeed after the file was removed, or a disk was mounted over its directory.
 
-import { type Clock, type Logger, pause } from '../../../env/index.js'
-import { Archive } from '../archive.js'
-import { findCoveringLogs, NotInArchive } from '../point-in-time.js'
-import { stoppableSource } from '../stoppable-source.js'
-import type { ArchiveFile, ArchiveSource } from '../store.js'
-import type { StoredLog } from './log-writer.js'
+import { type Clock, type Logger, pause } from '../../../env/index.ts'
+import { Archive } from '../archive.ts'
+import { findCoveringLogs, NotInArchive } from '../point-in-time.ts'
+import { stoppableSource } from '../stoppable-source.ts'
+import type { ArchiveFile, ArchiveSource } from '../store.ts'
+import type { StoredLog } from './log-writer.ts'
 
 const CHECK_EVERY_MS = 300_000
 

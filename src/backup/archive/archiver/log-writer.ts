@@ -1,13 +1,13 @@
 // Writes records to the logs of one archiver. Records that arrive during an append, or within the interval between two
 // appends, are appended together.
 
-import { concatBytes, errorText, type LeaseId } from '../../../base/index.js'
-import { type Clock, type Logger, pause } from '../../../env/index.js'
-import { encodeLeases } from '../lease-log.js'
-import { logName } from '../names.js'
-import { encodeRecord, encodeStartRecord, RecordKind } from '../records.js'
-import type { ArchiveStore, ArchiveWriter } from '../store.js'
-import type { ArchiverMetrics } from './metrics.js'
+import { concatBytes, errorText, type LeaseId } from '../../../base/index.ts'
+import { type Clock, type Logger, pause } from '../../../env/index.ts'
+import { encodeLeases } from '../lease-log.ts'
+import { logName } from '../names.ts'
+import { encodeRecord, encodeStartRecord, RecordKind } from '../records.ts'
+import type { ArchiveStore, ArchiveWriter } from '../store.ts'
+import type { ArchiverMetrics } from './metrics.ts'
 
 /** Back-pressure: adding a record waits while more than this many bytes are unwritten. */
 const PENDING_BYTES_MAX = 32 * 1024 * 1024

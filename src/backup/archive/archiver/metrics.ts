@@ -1,5 +1,5 @@
-import type { LabelledMetrics } from '../../../env/index.js'
-import { ArchiverHealth } from './health.js'
+import type { LabelledMetrics } from '../../../env/index.ts'
+import { ArchiverHealth } from './health.ts'
 
 export type ArchiverMetrics = Readonly<ReturnType<typeof archiverMetrics>>
 

@@ -1,8 +1,8 @@
 // Keeps an archiver without keys from copying an encrypted cluster in plain text, unless the operator has chosen that.
 // A new archive is refused. One that exists continues, since a gap in the backup would be worse, and is reported.
 
-import { type Endpoint, hasCode } from '../../../client/index.js'
-import { etcdserverpb } from '../../../proto/index.js'
+import { type Endpoint, hasCode } from '../../../client/index.ts'
+import { etcdserverpb } from '../../../proto/index.ts'
 
 const { MaintenanceService } = etcdserverpb
 const CALL_TIMEOUT_MS = 5_000

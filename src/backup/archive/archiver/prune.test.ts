@@ -1,10 +1,10 @@
 import t from 'tap'
-import { silentLogger } from '../../../env/index.js'
-import { Archive } from '../archive.js'
-import { findCoveringLogs, NotInArchive } from '../point-in-time.js'
-import { HOUR_MS, TestingArchive, putRecord, timeOf } from '#support/backup/archive/archive.js'
-import { matches } from '#support/match.js'
-import { type PruneOptions, prune } from './prune.js'
+import { silentLogger } from '../../../env/index.ts'
+import { Archive } from '../archive.ts'
+import { findCoveringLogs, NotInArchive } from '../point-in-time.ts'
+import { HOUR_MS, TestingArchive, putRecord, timeOf } from '#support/backup/archive/archive.ts'
+import { matches } from '#support/match.ts'
+import { type PruneOptions, prune } from './prune.ts'
 
 t.test('removes only files that no kept point in time needs', async (t) => {
   for (const keepHours of [1, 10, 24, 30, 55, 71, 99, 200]) {

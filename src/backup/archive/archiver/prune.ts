@@ -1,14 +1,14 @@
 // Removes old files and keeps every point in time within `keepMs` restorable. The last state of a timeline starts to
 // age only when a later timeline has a snapshot. Otherwise a long outage would cost the only backup.
 
-import { KeyRefused, type Logger } from '../../../env/index.js'
-import { Archive, logsByWriter } from '../archive.js'
-import { RECORD_INTERVAL_MAX_MS } from '../log-scan.js'
-import { type ArchiveLog, NAME_TIME_RESOLUTION_MS, startMsOf, type Timeline } from '../names.js'
-import { verifyFullSnapshot } from '../restore.js'
-import { haveSameHistory } from '../same-history.js'
-import { stoppableSource } from '../stoppable-source.js'
-import type { ArchiveStore } from '../store.js'
+import { KeyRefused, type Logger } from '../../../env/index.ts'
+import { Archive, logsByWriter } from '../archive.ts'
+import { RECORD_INTERVAL_MAX_MS } from '../log-scan.ts'
+import { type ArchiveLog, NAME_TIME_RESOLUTION_MS, startMsOf, type Timeline } from '../names.ts'
+import { verifyFullSnapshot } from '../restore.ts'
+import { haveSameHistory } from '../same-history.ts'
+import { stoppableSource } from '../stoppable-source.ts'
+import type { ArchiveStore } from '../store.ts'
 
 /** Another archiver counts as stopped after this long without a record. It allows for restarts and clock skew. */
 const STOPPED_AFTER_MS = 600_000

@@ -1,15 +1,15 @@
 // Finds the position at which an archiver continues: the end of the archive, whichever archiver wrote it.
 
-import type { LeaseId } from '../../../base/index.js'
-import { KeyRefused } from '../../../env/index.js'
-import { Archive } from '../archive.js'
-import { applyListing } from '../lease-log.js'
-import type { LogScan } from '../log-scan.js'
-import { findCoveringLogs, NotInArchive } from '../point-in-time.js'
-import type { Timeline } from '../names.js'
-import { RevisionJoiner } from '../revisions.js'
-import type { ArchiveStore } from '../store.js'
-import type { ArchivePosition } from './session.js'
+import type { LeaseId } from '../../../base/index.ts'
+import { KeyRefused } from '../../../env/index.ts'
+import { Archive } from '../archive.ts'
+import { applyListing } from '../lease-log.ts'
+import type { LogScan } from '../log-scan.ts'
+import { findCoveringLogs, NotInArchive } from '../point-in-time.ts'
+import type { Timeline } from '../names.ts'
+import { RevisionJoiner } from '../revisions.ts'
+import type { ArchiveStore } from '../store.ts'
+import type { ArchivePosition } from './session.ts'
 
 export interface ArchiveResumePoint {
   /** End of the archive; undefined if it is empty or cannot be continued. */

@@ -1,9 +1,9 @@
 import t from 'tap'
-import { putEvent, ScriptedMember } from '#support/backup/archive/member.js'
-import { HandClock } from '#support/env.js'
-import { RevisionJoiner } from '../revisions.js'
-import { SameClusterCheck } from './same-cluster-check.js'
-import { readClusterRevision, watchAll } from './session.js'
+import { putEvent, ScriptedMember } from '#support/backup/archive/member.ts'
+import { HandClock } from '#support/env.ts'
+import { RevisionJoiner } from '../revisions.ts'
+import { SameClusterCheck } from './same-cluster-check.ts'
+import { readClusterRevision, watchAll } from './session.ts'
 
 const [A, B, NEXT] = [putEvent('a', 5), putEvent('b', 5), putEvent('c', 6)]
 

@@ -2,10 +2,10 @@
 // to another server from the archiver's machine, and clusters with equal flags have equal IDs. So a connection to such
 // a URL must first repeat the archive's newest revision, event by event. An empty or compacted history proves nothing.
 
-import type { Endpoint } from '../../../client/index.js'
-import type { Clock, Timer } from '../../../env/index.js'
-import { RevisionJoiner } from '../revisions.js'
-import { type ArchivePosition, readClusterRevision, WATCH_SILENCE_MAX_MS, watchAll } from './session.js'
+import type { Endpoint } from '../../../client/index.ts'
+import type { Clock, Timer } from '../../../env/index.ts'
+import { RevisionJoiner } from '../revisions.ts'
+import { type ArchivePosition, readClusterRevision, WATCH_SILENCE_MAX_MS, watchAll } from './session.ts'
 
 /** The server at an advertised URL could not prove that it belongs to the archived cluster. */
 export class Unproven extends Error {

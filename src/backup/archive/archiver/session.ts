@@ -1,18 +1,18 @@
 // Follows a cluster through one member until the connection ends.
 
 import { setMaxListeners } from 'node:events'
-import { type ArchiverReport, REPORT_HEADER, reportText } from '../../../api/status/index.js'
-import { hexId, NO_LEASE } from '../../../base/index.js'
-import { type Endpoint, hasCode } from '../../../client/index.js'
-import { type Clock, pause } from '../../../env/index.js'
-import { etcdserverpb, leaseOf } from '../../../proto/index.js'
-import { encodeRecord, encodeSeenRevision, RecordKind } from '../records.js'
-import { type KeyChange, RevisionJoiner } from '../revisions.js'
-import type { ArchiveLag } from './lag.js'
-import type { LeasePoll } from './lease-poll.js'
-import type { LogWriter } from './log-writer.js'
-import type { ArchiverMetrics } from './metrics.js'
-import type { PlainCheck } from './plain-check.js'
+import { type ArchiverReport, REPORT_HEADER, reportText } from '../../../api/status/index.ts'
+import { hexId, NO_LEASE } from '../../../base/index.ts'
+import { type Endpoint, hasCode } from '../../../client/index.ts'
+import { type Clock, pause } from '../../../env/index.ts'
+import { etcdserverpb, leaseOf } from '../../../proto/index.ts'
+import { encodeRecord, encodeSeenRevision, RecordKind } from '../records.ts'
+import { type KeyChange, RevisionJoiner } from '../revisions.ts'
+import type { ArchiveLag } from './lag.ts'
+import type { LeasePoll } from './lease-poll.ts'
+import type { LogWriter } from './log-writer.ts'
+import type { ArchiverMetrics } from './metrics.ts'
+import type { PlainCheck } from './plain-check.ts'
 
 const { AuthService, ClusterService, KVService, WatchService } = etcdserverpb
 

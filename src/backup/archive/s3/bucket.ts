@@ -13,10 +13,10 @@ import {
   type S3Client,
 } from '@aws-sdk/client-s3'
 import { Upload } from '@aws-sdk/lib-storage'
-import type { ByteSource } from '../../../storage/index.js'
-import type { ArchiveFile } from '../store.js'
-import { hasStatus, explainS3Error, requireWriteConfirmation } from '../../../s3/index.js'
-import { listObjects, listUploads } from './listing.js'
+import type { ByteSource } from '../../../storage/index.ts'
+import type { ArchiveFile } from '../store.ts'
+import { hasStatus, explainS3Error, requireWriteConfirmation } from '../../../s3/index.ts'
+import { listObjects, listUploads } from './listing.ts'
 
 const READ_BYTES = 8 * 1024 * 1024
 /** Larger objects are uploaded in parts of at least this size. */

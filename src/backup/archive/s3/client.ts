@@ -2,8 +2,8 @@
 
 import { Readable } from 'node:stream'
 import { HeadBucketCommand, ListObjectsV2Command, S3Client, type S3ServiceException } from '@aws-sdk/client-s3'
-import { splitBytes } from '../../../base/index.js'
-import { type S3Environment, reportedRegion, s3Settings } from '../../../s3/index.js'
+import { splitBytes } from '../../../base/index.ts'
+import { type S3Environment, reportedRegion, s3Settings } from '../../../s3/index.ts'
 
 export const connectS3 = async ({ bucket, ...env }: S3Environment & { readonly bucket: string }): Promise<S3Client> => {
   const { settings, region: named } = await s3Settings(env)

@@ -1,3 +1,3 @@
-export { S3Bucket } from './bucket.js'
-export { connectS3 } from './client.js'
-export { S3Store } from './store.js'
+export { S3Bucket } from './bucket.ts'
+export { connectS3 } from './client.ts'
+export { S3Store } from './store.ts'

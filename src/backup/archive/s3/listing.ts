@@ -9,7 +9,7 @@ import {
   type MultipartUpload,
   type S3Client,
 } from '@aws-sdk/client-s3'
-import { hasStatus } from '../../../s3/index.js'
+import { hasStatus } from '../../../s3/index.ts'
 
 /**
  * A listing with more pages fails, in case the store never ends it. Stopping at empty pages would be wrong: a versioned

@@ -9,11 +9,11 @@
 //
 // So a late request can at most bring back a part, which is removed with its log.
 
-import { concatBytes, invariant } from '../../../base/index.js'
-import { PARTS_AT_ONCE } from '../joined-files.js'
-import { logPartName } from '../names.js'
-import type { ArchiveWriter } from '../store.js'
-import type { S3Bucket } from './bucket.js'
+import { concatBytes, invariant } from '../../../base/index.ts'
+import { PARTS_AT_ONCE } from '../joined-files.ts'
+import { logPartName } from '../names.ts'
+import type { ArchiveWriter } from '../store.ts'
+import type { S3Bucket } from './bucket.ts'
 
 /** Limits the parts that a reader must fetch. At this count, the next append uploads the whole log as one part. */
 const PARTS_MAX = 64

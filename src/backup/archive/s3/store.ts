@@ -1,14 +1,14 @@
 // Archive in a bucket. Objects cannot be appended to, so logs are written in parts (log.ts), and are short.
 
-import { concatBytes, writeBatched } from '../../../base/index.js'
-import { type FileHandle, type FileSystem, type Logger, isDiskFull, silentLogger } from '../../../env/index.js'
-import { type ByteSource, fileSource, memorySource } from '../../../storage/index.js'
-import { JoinedFiles } from '../joined-files.js'
-import { isArchiveName } from '../names.js'
-import type { ArchiveFile, ArchiveReader, ArchiveStore, ArchiveWriter } from '../store.js'
-import type { S3Bucket } from './bucket.js'
-import { hasStatus } from '../../../s3/index.js'
-import { BucketLog, LogPartRemover } from './log.js'
+import { concatBytes, writeBatched } from '../../../base/index.ts'
+import { type FileHandle, type FileSystem, type Logger, isDiskFull, silentLogger } from '../../../env/index.ts'
+import { type ByteSource, fileSource, memorySource } from '../../../storage/index.ts'
+import { JoinedFiles } from '../joined-files.ts'
+import { isArchiveName } from '../names.ts'
+import type { ArchiveFile, ArchiveReader, ArchiveStore, ArchiveWriter } from '../store.ts'
+import type { S3Bucket } from './bucket.ts'
+import { hasStatus } from '../../../s3/index.ts'
+import { BucketLog, LogPartRemover } from './log.ts'
 
 /** Size and age at which the next log starts. A log is in memory until then. */
 const LOG_BYTES_MAX = 1024 * 1024

@@ -4,9 +4,9 @@
 // whether an entry succeeded. So its values are only candidates: those of the same key and size that differ least from
 // the corrupt bytes. A repair counts only if the chunk then has the checksum of its record.
 
-import { EMPTY_BYTES, type Key, TextMap, equalBytes, keyOf, varintSize } from '../../../base/index.js'
-import { ChunkBuilder, ChunkHint, ChunkView } from '../../../core/mvcc/index.js'
-import { KeyValueView, type etcdserverpb, encodeKeyValue, encodeTombstone } from '../../../proto/index.js'
+import { EMPTY_BYTES, type Key, TextMap, equalBytes, keyOf, varintSize } from '../../../base/index.ts'
+import { ChunkBuilder, ChunkHint, ChunkView } from '../../../core/mvcc/index.ts'
+import { KeyValueView, type etcdserverpb, encodeKeyValue, encodeTombstone } from '../../../proto/index.ts'
 
 /** Candidates that are tried for one value. Few, since a wrong one passes the checksum with a chance of 2^-32. */
 const CANDIDATES_MAX = 4

@@ -3,14 +3,14 @@
 //
 // The password is new also where root's row is intact: if authentication was in fact off, nobody may know the old one.
 
-import { EMPTY_BYTES, type Index } from '../../../base/index.js'
-import { RowBuffer } from '../../../core/apply/index.js'
-import { AuthStore, ROOT } from '../../../core/auth/index.js'
-import type { Bucket, FileSystem } from '../../../env/index.js'
-import { authpb, messageOf } from '../../../proto/index.js'
-import { visitEntries } from '../../../storage/index.js'
-import { loggedRequestOf } from './requests.js'
-import type { SalvagedRows } from './salvaged-rows.js'
+import { EMPTY_BYTES, type Index } from '../../../base/index.ts'
+import { RowBuffer } from '../../../core/apply/index.ts'
+import { AuthStore, ROOT } from '../../../core/auth/index.ts'
+import type { Bucket, FileSystem } from '../../../env/index.ts'
+import { authpb, messageOf } from '../../../proto/index.ts'
+import { visitEntries } from '../../../storage/index.ts'
+import { loggedRequestOf } from './requests.ts'
+import type { SalvagedRows } from './salvaged-rows.ts'
 
 /** What a salvage knows about its losses. */
 export interface AuthLosses {

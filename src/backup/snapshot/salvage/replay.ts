@@ -1,9 +1,9 @@
 // Applies the entries of the raft log that a salvaged store has not got yet, with the state machine of a member.
 
-import { NO_TOKENS, StateMachine, collectBatch, confStateJson, confStateOf } from '../../../core/apply/index.js'
-import { EMPTY_BYTES, type Index, keyOf } from '../../../base/index.js'
-import { type Clock, type RecoveredLog, silentLogger } from '../../../env/index.js'
-import { type LoadedState, loadState } from '../../../member/index.js'
+import { NO_TOKENS, StateMachine, collectBatch, confStateJson, confStateOf } from '../../../core/apply/index.ts'
+import { EMPTY_BYTES, type Index, keyOf } from '../../../base/index.ts'
+import { type Clock, type RecoveredLog, silentLogger } from '../../../env/index.ts'
+import { type LoadedState, loadState } from '../../../member/index.ts'
 import {
   FINISHED_COMPACT_KEY,
   SCHEDULED_COMPACT_KEY,
@@ -11,11 +11,11 @@ import {
   runStepsToEnd,
   nextKey,
   rangeEnd,
-} from '../../../core/mvcc/index.js'
-import { etcdserverpb, type raftpb } from '../../../proto/index.js'
-import { offlineLoadOptions } from '../verify.js'
-import { loggedOperationsOf } from './requests.js'
-import type { SalvagedRows } from './salvaged-rows.js'
+} from '../../../core/mvcc/index.ts'
+import { etcdserverpb, type raftpb } from '../../../proto/index.ts'
+import { offlineLoadOptions } from '../verify.ts'
+import { loggedOperationsOf } from './requests.ts'
+import type { SalvagedRows } from './salvaged-rows.ts'
 
 export interface SalvageReplayResult {
   /** Store for lookups in the newest state. */

@@ -1,6 +1,6 @@
 // Extracts the compares, puts and deletes of a logged request, from all branches of its transactions.
 
-import { decodeLogEntryRequest, type etcdserverpb, isLegacyRequest, raftpb } from '../../../proto/index.js'
+import { decodeLogEntryRequest, type etcdserverpb, isLegacyRequest, raftpb } from '../../../proto/index.ts'
 
 export interface LoggedOperations {
   readonly compares: etcdserverpb.Compare[]

@@ -9,10 +9,10 @@
 // Memory holds the key index and the end of the log, as in a member, and one value file.
 
 import { randomBytes } from 'node:crypto'
-import { type AppliedPoint, readAppliedPoint } from '../../../core/apply/index.js'
-import { BcryptHasher, type PasswordHasher } from '../../../core/auth/index.js'
-import { type Index, type Key, NO_INDEX, NO_TERM, keyOf } from '../../../base/index.js'
-import { Keyring, type SecretKey, sealedFileSystem } from '../../../storage/encryption/index.js'
+import { type AppliedPoint, readAppliedPoint } from '../../../core/apply/index.ts'
+import { BcryptHasher, type PasswordHasher } from '../../../core/auth/index.ts'
+import { type Index, type Key, NO_INDEX, NO_TERM, keyOf } from '../../../base/index.ts'
+import { Keyring, type SecretKey, sealedFileSystem } from '../../../storage/encryption/index.ts'
 import {
   type Backend,
   type Clock,
@@ -21,10 +21,10 @@ import {
   type RecoveredLog,
   STORE_DIRECTORIES,
   replaceFile,
-} from '../../../env/index.js'
-import { asCompletedStore, databaseBuckets, receivedPointOf } from '../../../member/index.js'
-import { readMainRevision, hintOf, scanRevisions } from '../../../core/mvcc/index.js'
-import { encodeTombstone, keyOfKeyValue, type raftpb } from '../../../proto/index.js'
+} from '../../../env/index.ts'
+import { asCompletedStore, databaseBuckets, receivedPointOf } from '../../../member/index.ts'
+import { readMainRevision, hintOf, scanRevisions } from '../../../core/mvcc/index.ts'
+import { encodeTombstone, keyOfKeyValue, type raftpb } from '../../../proto/index.ts'
 import {
   type LeafRow,
   LevelLogMissing,
@@ -38,12 +38,12 @@ import {
   snapDirIn,
   storeMismatch,
   visitEntries,
-} from '../../../storage/index.js'
-import { asSnapshotStream, outputSnapshot } from '../save.js'
-import { type AuthLosses, closeAuth, closeBeforeReplay, needsClosing } from './closed-auth.js'
-import { type SalvageReplayResult, replay } from './replay.js'
-import { loggedOperationsOf } from './requests.js'
-import { type Corruption, SalvagedRows } from './salvaged-rows.js'
+} from '../../../storage/index.ts'
+import { asSnapshotStream, outputSnapshot } from '../save.ts'
+import { type AuthLosses, closeAuth, closeBeforeReplay, needsClosing } from './closed-auth.ts'
+import { type SalvageReplayResult, replay } from './replay.ts'
+import { loggedOperationsOf } from './requests.ts'
+import { type Corruption, SalvagedRows } from './salvaged-rows.ts'
 
 export interface SalvageOptions {
   readonly fs: FileSystem

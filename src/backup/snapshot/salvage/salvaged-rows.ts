@@ -2,7 +2,7 @@
 // in memory. A lost value is replaced by a random placeholder, which no client can have written.
 
 import { randomBytes } from 'node:crypto'
-import { EMPTY_BYTES, type Key, bytesOfKey, compareBytes, equalBytes, keyOf } from '../../../base/index.js'
+import { EMPTY_BYTES, type Key, bytesOfKey, compareBytes, equalBytes, keyOf } from '../../../base/index.ts'
 import {
   BUCKETS,
   type Backend,
@@ -11,11 +11,11 @@ import {
   type BackendView,
   type Bucket,
   type RowSource,
-} from '../../../env/index.js'
-import { ChunkView, isDeadRowKey, hintOf } from '../../../core/mvcc/index.js'
-import { type etcdserverpb, valueOf } from '../../../proto/index.js'
-import type { FoundRow } from '../../../storage/index.js'
-import { ChunkRepairs, chunkFromHint } from './chunk-repair.js'
+} from '../../../env/index.ts'
+import { ChunkView, isDeadRowKey, hintOf } from '../../../core/mvcc/index.ts'
+import { type etcdserverpb, valueOf } from '../../../proto/index.ts'
+import type { FoundRow } from '../../../storage/index.ts'
+import { ChunkRepairs, chunkFromHint } from './chunk-repair.ts'
 
 const SLICE_BYTES = 1024 * 1024
 const MARK_BYTES = 16

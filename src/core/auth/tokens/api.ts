@@ -4,7 +4,7 @@
 // without it, with `prefix()` as `simple_token`. Every member that applies the entry calls `assign`; the first member
 // responds with the result of `issue`.
 
-import type { ClientError } from '../../../proto/index.js'
+import type { ClientError } from '../../../proto/index.ts'
 
 /** The user of a token, and the auth revision for checking its requests. */
 export interface TokenIdentity {

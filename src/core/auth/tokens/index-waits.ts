@@ -1,6 +1,6 @@
 // Requests that wait until the state machine has applied an index.
 
-import { WAITING_CALL_BYTES, type WaitingCallMemory } from '../../../env/index.js'
+import { WAITING_CALL_BYTES, type WaitingCallMemory } from '../../../env/index.ts'
 
 /** Ends a wait. `isApplied` is false if the caller gave up, or `close` was called. */
 type Settle = (isApplied: boolean) => void

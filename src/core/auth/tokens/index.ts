@@ -4,7 +4,7 @@ export {
   type PasswordHasher,
   PasswordRefused,
   type AuthTokenProvider,
-} from './api.js'
-export { type JwtOptions, openJwtTokens } from './jwt-tokens.js'
-export { noTokens } from './no-tokens.js'
-export { SimpleTokens } from './simple-tokens.js'
+} from './api.ts'
+export { type JwtOptions, openJwtTokens } from './jwt-tokens.ts'
+export { noTokens } from './no-tokens.ts'
+export { SimpleTokens } from './simple-tokens.ts'

@@ -1,7 +1,7 @@
 // Parses the keys of signed tokens, with the error texts of Go's JWT library.
 
 import { type KeyObject, createPrivateKey, createPublicKey, createSecretKey } from 'node:crypto'
-import { type PemBlock, pemFailureHint, encodePem, readPem } from '../../../base/index.js'
+import { type PemBlock, pemFailureHint, encodePem, readPem } from '../../../base/index.ts'
 
 type Family = 'RSA' | 'ECDSA' | 'Ed25519' | 'HMAC'
 

@@ -1,13 +1,13 @@
 import { type KeyObject, createHmac, generateKeyPairSync } from 'node:crypto'
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import type { LogFields } from '../../../env/index.js'
-import { errors } from '../../../proto/index.js'
-import type { TokenGrant, AuthTokenProvider } from './api.js'
-import { KEY_CHECK_MS, type JwtOptions, openJwtTokens } from './jwt-tokens.js'
-import { CACHED_TOKENS_MAX, VerifiedTokenCache } from './verified-token-cache.js'
-import { HandClock } from '#support/env.js'
-import { matches, rejects } from '#support/match.js'
+import { seededRandom } from '#support/base.ts'
+import type { LogFields } from '../../../env/index.ts'
+import { errors } from '../../../proto/index.ts'
+import type { TokenGrant, AuthTokenProvider } from './api.ts'
+import { KEY_CHECK_MS, type JwtOptions, openJwtTokens } from './jwt-tokens.ts'
+import { CACHED_TOKENS_MAX, VerifiedTokenCache } from './verified-token-cache.ts'
+import { HandClock } from '#support/env.ts'
+import { matches, rejects } from '#support/match.ts'
 
 const GRANT: TokenGrant = { user: 'ann', authRevision: 7, prefix: '', index: 3 }
 

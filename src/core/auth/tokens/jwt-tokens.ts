@@ -1,11 +1,11 @@
 // Signed tokens (JWT): any member with the key can verify them without shared state. They end only by expiry.
 
-import { TextMap, readPem, warnOfPem } from '../../../base/index.js'
-import type { Clock, Logger, Timer } from '../../../env/index.js'
-import { type ClientError, errors } from '../../../proto/index.js'
-import type { TokenIdentity, TokenGrant, AuthTokenProvider } from './api.js'
-import { type JwtKeys, isSignMethod, jwtKeys, usesPem } from './jwt-keys.js'
-import { VerifiedTokenCache } from './verified-token-cache.js'
+import { TextMap, readPem, warnOfPem } from '../../../base/index.ts'
+import type { Clock, Logger, Timer } from '../../../env/index.ts'
+import { type ClientError, errors } from '../../../proto/index.ts'
+import type { TokenIdentity, TokenGrant, AuthTokenProvider } from './api.ts'
+import { type JwtKeys, isSignMethod, jwtKeys, usesPem } from './jwt-keys.ts'
+import { VerifiedTokenCache } from './verified-token-cache.ts'
 
 export interface JwtOptions {
   /** Value of `alg` in a token. */

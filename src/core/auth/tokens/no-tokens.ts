@@ -1,7 +1,7 @@
 // `--auth-token=` without a type: no tokens are issued, and only certificates identify users.
 
-import { errors } from '../../../proto/index.js'
-import type { AuthTokenProvider } from './api.js'
+import { errors } from '../../../proto/index.ts'
+import type { AuthTokenProvider } from './api.ts'
 
 export const noTokens: AuthTokenProvider = {
   prefix: () => '',

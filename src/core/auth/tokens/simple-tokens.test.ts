@@ -1,9 +1,9 @@
 import t from 'tap'
-import { WAITING_CALL_BYTES, WaitingCallMemory } from '../../../env/index.js'
-import { seededRandom, seedsToRun } from '#support/base.js'
-import type { TokenIdentity } from './api.js'
-import { SimpleTokens, type SimpleTokensOptions } from './simple-tokens.js'
-import { HandClock } from '#support/env.js'
+import { WAITING_CALL_BYTES, WaitingCallMemory } from '../../../env/index.ts'
+import { seededRandom, seedsToRun } from '#support/base.ts'
+import type { TokenIdentity } from './api.ts'
+import { SimpleTokens, type SimpleTokensOptions } from './simple-tokens.ts'
+import { HandClock } from '#support/env.ts'
 
 const setUp = (options: Partial<SimpleTokensOptions> = {}) => {
   const clock = new HandClock()

@@ -4,10 +4,10 @@
 // A token has the index before the login's entry, as in etcd. 0.11.0 issues the index of the entry itself, so both
 // forms are accepted.
 
-import { TextMap } from '../../../base/index.js'
-import { type Clock, type Random, WaitingCallMemory } from '../../../env/index.js'
-import type { TokenIdentity, TokenGrant, AuthTokenProvider } from './api.js'
-import { IndexWaits } from './index-waits.js'
+import { TextMap } from '../../../base/index.ts'
+import { type Clock, type Random, WaitingCallMemory } from '../../../env/index.ts'
+import type { TokenIdentity, TokenGrant, AuthTokenProvider } from './api.ts'
+import { IndexWaits } from './index-waits.ts'
 
 export interface SimpleTokensOptions {
   readonly clock: Pick<Clock, 'monotonicMs'>

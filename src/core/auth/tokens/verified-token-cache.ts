@@ -1,6 +1,6 @@
 // Cache of tokens with a verified signature.
 
-import type { TokenIdentity } from './api.js'
+import type { TokenIdentity } from './api.ts'
 
 /** Capacity of the cache. When it is full, the oldest token is evicted, and verified again at its next use. */
 export const CACHED_TOKENS_MAX = 10_000

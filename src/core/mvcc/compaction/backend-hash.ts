@@ -1,11 +1,11 @@
 // Hash over all buckets of a backend (CRC-32C), for Maintenance.Hash.
 
 import { crc32c } from '@node-rs/crc32'
-import { EMPTY_BYTES } from '../../../base/index.js'
-import { BUCKETS, type Clock, type RowSource, schedulerOf } from '../../../env/index.js'
-import { STEP_BYTES, STEP_REVISIONS } from './hash.js'
-import { LOST_PUTS_KEY } from '../keys/lost-puts.js'
-import { scanRevisions } from '../log/revision-row-packer.js'
+import { EMPTY_BYTES } from '../../../base/index.ts'
+import { BUCKETS, type Clock, type RowSource, schedulerOf } from '../../../env/index.ts'
+import { STEP_BYTES, STEP_REVISIONS } from './hash.ts'
+import { LOST_PUTS_KEY } from '../keys/lost-puts.ts'
+import { scanRevisions } from '../log/revision-row-packer.ts'
 
 /** Rows of `meta` whose values may differ between members, or that etcd does not have. */
 const IGNORED = new Set(['consistent_index', 'term', 'storageVersion', LOST_PUTS_KEY.toString()])

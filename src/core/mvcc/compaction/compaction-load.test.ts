@@ -1,16 +1,16 @@
 // Compactions and hashes beside writers that fill every turn, on a slow disk, and within open transactions.
 import t from 'tap'
-import { NO_LEASE } from '../../../base/index.js'
-import { TURN_MS } from '../../../env/index.js'
-import { seededRandom } from '#support/base.js'
-import { HandClock } from '#support/env.js'
-import { RangeQuery } from '../read/range.js'
-import { revisionKey } from '../revision-key.js'
-import { scanRevisions } from '../log/revision-row-packer.js'
-import type { Store, StoreOptions } from '../store.js'
-import { commit, key, MemoryBackend, openStore, RowList, rangeOf } from '#support/core/mvcc.js'
-import { coldBackend } from '#support/core/mvcc/cold.js'
-import { matches } from '#support/match.js'
+import { NO_LEASE } from '../../../base/index.ts'
+import { TURN_MS } from '../../../env/index.ts'
+import { seededRandom } from '#support/base.ts'
+import { HandClock } from '#support/env.ts'
+import { RangeQuery } from '../read/range.ts'
+import { revisionKey } from '../revision-key.ts'
+import { scanRevisions } from '../log/revision-row-packer.ts'
+import type { Store, StoreOptions } from '../store.ts'
+import { commit, key, MemoryBackend, openStore, RowList, rangeOf } from '#support/core/mvcc.ts'
+import { coldBackend } from '#support/core/mvcc/cold.ts'
+import { matches } from '#support/match.ts'
 
 const MIB = 1024 * 1024
 

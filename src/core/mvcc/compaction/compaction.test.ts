@@ -1,12 +1,12 @@
 import t from 'tap'
-import { NO_LEASE } from '../../../base/index.js'
-import { until } from '#support/base.js'
-import { hashBackend } from './backend-hash.js'
-import { isDeadRowKey } from '../log/chunk.js'
-import { OPEN_END } from '../keys/key-index.js'
-import { RangeQuery } from '../read/range.js'
-import { type RevisionRow, RevisionRowPacker, measureRevisions, scanRevisions } from '../log/revision-row-packer.js'
-import type { Store } from '../store.js'
+import { NO_LEASE } from '../../../base/index.ts'
+import { until } from '#support/base.ts'
+import { hashBackend } from './backend-hash.ts'
+import { isDeadRowKey } from '../log/chunk.ts'
+import { OPEN_END } from '../keys/key-index.ts'
+import { RangeQuery } from '../read/range.ts'
+import { type RevisionRow, RevisionRowPacker, measureRevisions, scanRevisions } from '../log/revision-row-packer.ts'
+import type { Store } from '../store.ts'
 import {
   commit,
   key,
@@ -17,8 +17,8 @@ import {
   value,
   rangeOf,
   startRange,
-} from '#support/core/mvcc.js'
-import { quickClock } from '#support/env.js'
+} from '#support/core/mvcc.ts'
+import { quickClock } from '#support/env.ts'
 
 const put = (store: Store, name: string, text = name): void => {
   const txn = store.beginWrite()

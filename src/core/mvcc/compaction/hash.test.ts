@@ -1,10 +1,10 @@
 import t from 'tap'
-import { NO_LEASE } from '../../../base/index.js'
-import { LOST_PUTS_KEY } from '../keys/lost-puts.js'
-import type { Store } from '../store.js'
-import { scanRevisions } from '../log/revision-row-packer.js'
-import { commit, key, MemoryBackend, openStore, sweep, value } from '#support/core/mvcc.js'
-import { matches } from '#support/match.js'
+import { NO_LEASE } from '../../../base/index.ts'
+import { LOST_PUTS_KEY } from '../keys/lost-puts.ts'
+import type { Store } from '../store.ts'
+import { scanRevisions } from '../log/revision-row-packer.ts'
+import { commit, key, MemoryBackend, openStore, sweep, value } from '#support/core/mvcc.ts'
+import { matches } from '#support/match.ts'
 
 const put = (store: Store, name: string, text: string): void => {
   const txn = store.beginWrite()

@@ -1,18 +1,18 @@
 // Hashes over revisions, equal to etcd's for the same history.
 
 import { crc32c } from '@node-rs/crc32'
-import { combineCrc } from '../../../base/index.js'
-import type { Backend } from '../../../env/index.js'
-import type { ChunkView } from '../log/chunk.js'
-import type { KeyIndex } from '../keys/key-index.js'
-import type { Chunk } from '../log/chunk-directory.js'
-import { type Digest, digestOfChunk, digestOfRow, EMPTY_DIGEST } from '../log/digest.js'
-import type { LostPuts } from '../keys/lost-puts.js'
-import { compareRevisions } from '../revision-key.js'
-import { ReadAhead } from '../log/read-ahead.js'
-import type { RevisionLog } from '../log/revision-log.js'
-import type { Steps } from '../slices.js'
-import { CompactionSurvivors, hasSurvivorSteps } from './survivors.js'
+import { combineCrc } from '../../../base/index.ts'
+import type { Backend } from '../../../env/index.ts'
+import type { ChunkView } from '../log/chunk.ts'
+import type { KeyIndex } from '../keys/key-index.ts'
+import type { Chunk } from '../log/chunk-directory.ts'
+import { type Digest, digestOfChunk, digestOfRow, EMPTY_DIGEST } from '../log/digest.ts'
+import type { LostPuts } from '../keys/lost-puts.ts'
+import { compareRevisions } from '../revision-key.ts'
+import { ReadAhead } from '../log/read-ahead.ts'
+import type { RevisionLog } from '../log/revision-log.ts'
+import type { Steps } from '../slices.ts'
+import { CompactionSurvivors, hasSurvivorSteps } from './survivors.ts'
 
 /** Seed of HashKV: CRC-32C of the bucket's name. */
 const KEY_BUCKET = new Uint8Array([0x6b, 0x65, 0x79])

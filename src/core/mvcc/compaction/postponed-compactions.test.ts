@@ -1,12 +1,12 @@
 import t from 'tap'
-import { NO_LEASE, OPEN_END } from '../../../base/index.js'
-import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
-import { HandClock } from '#support/env.js'
-import { commit, deleteRange, key, MemoryBackend, openStore, sweep, value } from '#support/core/mvcc.js'
-import { ReadPins } from '../read/read-pins.js'
-import type { Store } from '../store.js'
-import { RetainedHistory } from '../watch/retained-history.js'
-import { COMPACTION_POSTPONE_MS, PostponedCompactions } from './postponed-compactions.js'
+import { NO_LEASE, OPEN_END } from '../../../base/index.ts'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.ts'
+import { HandClock } from '#support/env.ts'
+import { commit, deleteRange, key, MemoryBackend, openStore, sweep, value } from '#support/core/mvcc.ts'
+import { ReadPins } from '../read/read-pins.ts'
+import type { Store } from '../store.ts'
+import { RetainedHistory } from '../watch/retained-history.ts'
+import { COMPACTION_POSTPONE_MS, PostponedCompactions } from './postponed-compactions.ts'
 
 t.test('compactions that come during a wait share the next one, which counts from the last', async (t) => {
   const clock = new HandClock()

@@ -7,8 +7,8 @@
 //
 // Rejected: queueing the events instead, as etcd does. The history already has them, once for all watchers and on disk.
 
-import type { Clock, Timer } from '../../../env/index.js'
-import type { ReadPins } from '../read/read-pins.js'
+import type { Clock, Timer } from '../../../env/index.ts'
+import type { ReadPins } from '../read/read-pins.ts'
 
 /**
  * Time that a compaction waits for slow watchers: `roomy` normally, `short` when its space is needed. The short wait

@@ -1,12 +1,12 @@
 // Censuses and digests while the chunks change under them.
 import t from 'tap'
-import { KeyIndex } from '../keys/key-index.js'
-import { ChunkBuilder } from '../log/chunk.js'
-import { RevisionLog } from '../log/revision-log.js'
-import { runStepsToEnd } from '../slices.js'
-import { SurvivorCounts } from './survivor-counts.js'
-import { hashKvSteps } from './hash.js'
-import { MemoryBackend } from '#support/core/mvcc.js'
+import { KeyIndex } from '../keys/key-index.ts'
+import { ChunkBuilder } from '../log/chunk.ts'
+import { RevisionLog } from '../log/revision-log.ts'
+import { runStepsToEnd } from '../slices.ts'
+import { SurvivorCounts } from './survivor-counts.ts'
+import { hashKvSteps } from './hash.ts'
+import { MemoryBackend } from '#support/core/mvcc.ts'
 
 /** Returns a log of the revisions 1 to `count`. Each gets a chunk, unless it is small. */
 function logOf(count: number, valueBytes: number): RevisionLog {

@@ -5,9 +5,9 @@
 // count is stored for a range of revisions, from one chunk's start to the next one's. A chunk with a new range has no
 // count.
 
-import type { Chunk } from '../log/chunk-directory.js'
-import type { RevisionLog } from '../log/revision-log.js'
-import type { Steps } from '../slices.js'
+import type { Chunk } from '../log/chunk-directory.ts'
+import type { RevisionLog } from '../log/revision-log.ts'
+import type { Steps } from '../slices.ts'
 
 /** Memory that `SurvivorCounts` needs per chunk: one element each of `#mains`, `#subs` and `#counts`. */
 export const SURVIVOR_COUNT_BYTES = 8 + 4 + 2

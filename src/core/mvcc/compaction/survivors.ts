@@ -1,13 +1,13 @@
 // Decides which revisions a compaction at some revision keeps.
 
-import { type Key, TextMap } from '../../../base/index.js'
-import { KeyValueView } from '../../../proto/index.js'
-import { SurvivorCounts } from './survivor-counts.js'
-import type { RevisionLog } from '../log/revision-log.js'
-import type { ChunkView } from '../log/chunk.js'
-import { FIRST_KEY, type KeyIndex, OPEN_END } from '../keys/key-index.js'
-import { type KeyRecord, KeyState } from '../keys/key-record.js'
-import type { Steps } from '../slices.js'
+import { type Key, TextMap } from '../../../base/index.ts'
+import { KeyValueView } from '../../../proto/index.ts'
+import { SurvivorCounts } from './survivor-counts.ts'
+import type { RevisionLog } from '../log/revision-log.ts'
+import type { ChunkView } from '../log/chunk.ts'
+import { FIRST_KEY, type KeyIndex, OPEN_END } from '../keys/key-index.ts'
+import { type KeyRecord, KeyState } from '../keys/key-record.ts'
+import type { Steps } from '../slices.ts'
 
 /** Keys visited between two chances to pause. */
 export const KEYS_PER_WALK_STEP = 1024

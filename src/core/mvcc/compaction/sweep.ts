@@ -1,7 +1,7 @@
 // One pass over the chunks: hashes their revisions, drops dead chunks, and rewrites others without their dead
 // revisions. It reads no chunk that has a digest (../log/digest.ts) and keeps all of its revisions, or none.
 
-import type { Chunk } from '../log/chunk-directory.js'
+import type { Chunk } from '../log/chunk-directory.ts'
 import {
   CHUNK_BYTES,
   CHUNK_ENTRY_BYTES,
@@ -11,14 +11,14 @@ import {
   isDead,
   markDead,
   SMALL_CHUNK_BYTES,
-} from '../log/chunk.js'
-import { digestOfRow } from '../log/digest.js'
-import { type HashKvResult, type HashRevisionFilter, RevisionHasher, STEP_BYTES, STEP_REVISIONS } from './hash.js'
-import type { KeyIndex } from '../keys/key-index.js'
-import { RevisionSet } from '../keys/lost-puts.js'
-import type { ReadAhead } from '../log/read-ahead.js'
-import type { RevisionLog } from '../log/revision-log.js'
-import type { CompactionSurvivors } from './survivors.js'
+} from '../log/chunk.ts'
+import { digestOfRow } from '../log/digest.ts'
+import { type HashKvResult, type HashRevisionFilter, RevisionHasher, STEP_BYTES, STEP_REVISIONS } from './hash.ts'
+import type { KeyIndex } from '../keys/key-index.ts'
+import { RevisionSet } from '../keys/lost-puts.ts'
+import type { ReadAhead } from '../log/read-ahead.ts'
+import type { RevisionLog } from '../log/revision-log.ts'
+import type { CompactionSurvivors } from './survivors.ts'
 
 /** Fixed cost added to `changedBytes` for each changed chunk, for the work that its commit takes. */
 const CHANGE_BYTES = 2048

@@ -1,10 +1,10 @@
 // The key index: every key with its revisions, in key order, in memory.
 
-import { type Key, OPEN_END, keyOf } from '../../../base/index.js'
-import { KeyRecord, KeyRecords, KeyState } from './key-record.js'
-import { KeyTree, NO_RECORD_ID } from './key-tree.js'
-import { LostPuts } from './lost-puts.js'
-import type { Steps } from '../slices.js'
+import { type Key, OPEN_END, keyOf } from '../../../base/index.ts'
+import { KeyRecord, KeyRecords, KeyState } from './key-record.ts'
+import { KeyTree, NO_RECORD_ID } from './key-tree.ts'
+import { LostPuts } from './lost-puts.ts'
+import type { Steps } from '../slices.ts'
 
 export { OPEN_END }
 

@@ -14,8 +14,8 @@
 //              descending, may be equal for different keys
 //   6+2K   K   ids of the keys
 
-import type { Key } from '../../../base/index.js'
-import { firstAtLeast, keyBytesAsOrdinal, boundsPrefixLength } from './key-ordinal.js'
+import type { Key } from '../../../base/index.ts'
+import { firstAtLeast, keyBytesAsOrdinal, boundsPrefixLength } from './key-ordinal.ts'
 
 /** Resolves record ids to keys and their state. The tree asks only for ids that were added and not removed. */
 export interface KeyRecordResolver {

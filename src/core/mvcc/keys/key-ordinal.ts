@@ -1,6 +1,6 @@
 // Ordinals: six bytes of a key as a number, which nodes of the key tree keep beside the key.
 
-import type { Key } from '../../../base/index.js'
+import type { Key } from '../../../base/index.ts'
 
 /** Bytes in an ordinal: as many as a double holds exactly. */
 const ORDINAL_BYTES = 6

@@ -1,6 +1,6 @@
 import t from 'tap'
-import type { Key } from '../../../base/index.js'
-import { KeyRecord, KeyRecords, KeyState } from './key-record.js'
+import type { Key } from '../../../base/index.ts'
+import { KeyRecord, KeyRecords, KeyState } from './key-record.ts'
 
 const KEY = 'key' as Key
 

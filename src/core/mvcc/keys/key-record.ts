@@ -14,8 +14,8 @@
 // Invariant: a deletion allocates nothing (index-size.test.ts). Deleting is the remedy for a full index, so it must not
 // need memory.
 
-import type { Key } from '../../../base/index.js'
-import type { KeyRecordResolver } from './key-leaves.js'
+import type { Key } from '../../../base/index.ts'
+import type { KeyRecordResolver } from './key-leaves.ts'
 import {
   isRevisionBefore,
   LEASE_BYTES_END,
@@ -25,8 +25,8 @@ import {
   setSubAndSizes,
   unpackSizes,
   unpackSubRevision,
-} from './revision-chains.js'
-import { PageTable, SlotAllocator } from './slot-pages.js'
+} from './revision-chains.ts'
+import { PageTable, SlotAllocator } from './slot-pages.ts'
 
 /** A generation before the newest one. */
 class EndedGeneration {

@@ -1,8 +1,8 @@
 import t from 'tap'
-import type { Key } from '../../../base/index.js'
-import { seededRandom } from '#support/base.js'
-import { sortKeySteps } from './key-sort.js'
-import { runStepsToEnd } from '../slices.js'
+import type { Key } from '../../../base/index.ts'
+import { seededRandom } from '#support/base.ts'
+import { sortKeySteps } from './key-sort.ts'
+import { runStepsToEnd } from '../slices.ts'
 
 t.test('sorts like a comparison of bytes, with shared prefixes, zeros and keys that begin others', async (t) => {
   const random = seededRandom()

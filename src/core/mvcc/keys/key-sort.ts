@@ -2,8 +2,8 @@
 // into one number, and sorts the numbers natively. A sort by comparisons would fetch each string from memory some
 // twenty times, and step over its long prefix each time.
 
-import type { Key } from '../../../base/index.js'
-import type { Steps } from '../slices.js'
+import type { Key } from '../../../base/index.ts'
+import type { Steps } from '../slices.ts'
 
 /** A packed number has the key's position in its low 28 bits, and three digits of the key in the 25 bits above. */
 const POSITIONS = 2 ** 28

@@ -1,10 +1,10 @@
 // Compares the tree with a sorted list, with small nodes (deep trees, many splits and merges) and with large ones.
 import t from 'tap'
-import type { Key } from '../../../base/index.js'
-import { seededRandom, seedsToRun } from '#support/base.js'
-import type { Random } from '../../../env/index.js'
-import { KeyTree, NO_RECORD_ID } from './key-tree.js'
-import { runStepsToEnd } from '../slices.js'
+import type { Key } from '../../../base/index.ts'
+import { seededRandom, seedsToRun } from '#support/base.ts'
+import type { Random } from '../../../env/index.ts'
+import { KeyTree, NO_RECORD_ID } from './key-tree.ts'
+import { runStepsToEnd } from '../slices.ts'
 
 const OPEN_END = '\u0100' as Key
 const pick = <T>(random: Random, list: readonly T[]): T => list[random.below(list.length)]!

@@ -9,10 +9,10 @@
 //
 // Nearly all of the tree is leaves (key-leaves.ts); the nodes above them are objects with keys of their own.
 
-import type { Key } from '../../../base/index.js'
-import { type KeyRecordResolver, KeyTreeLeaves, NO_LEAF } from './key-leaves.js'
-import { firstAtLeast, keyBytesAsOrdinal, boundsPrefixLength } from './key-ordinal.js'
-import type { Steps } from '../slices.js'
+import type { Key } from '../../../base/index.ts'
+import { type KeyRecordResolver, KeyTreeLeaves, NO_LEAF } from './key-leaves.ts'
+import { firstAtLeast, keyBytesAsOrdinal, boundsPrefixLength } from './key-ordinal.ts'
+import type { Steps } from '../slices.ts'
 
 /** Wide nodes: fewer levels, and walks stay in one place longer. A leaf of this many keys fills twelve cache lines. */
 const NODE_KEYS_MAX = 62

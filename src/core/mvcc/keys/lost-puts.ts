@@ -6,8 +6,8 @@
 // compaction on, until the key is put again and a later compaction removes the row. New transactions of this kind are
 // refused (api/grpc/txn-conflicts.ts), but logs of etcd may have them.
 
-import { concatBytes } from '../../../base/index.js'
-import { REVISION_KEY_BYTES, readMainRevision, revisionKey, readSubRevision } from '../revision-key.js'
+import { concatBytes } from '../../../base/index.ts'
+import { REVISION_KEY_BYTES, readMainRevision, revisionKey, readSubRevision } from '../revision-key.ts'
 
 /** Key in the bucket `meta` of the lost puts, as revision keys one after the other. */
 export const LOST_PUTS_KEY = Buffer.from('lostPuts')

@@ -1,10 +1,10 @@
 import t from 'tap'
-import type { Key } from '../../../base/index.js'
-import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
-import { HandClock } from '#support/env.js'
-import type { PrefixMeter } from './prefix-meters.js'
-import { RandomHistory } from '#support/core/mvcc/histories.js'
-import { commit, openStore } from '#support/core/mvcc.js'
+import type { Key } from '../../../base/index.ts'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.ts'
+import { HandClock } from '#support/env.ts'
+import type { PrefixMeter } from './prefix-meters.ts'
+import { RandomHistory } from '#support/core/mvcc/histories.ts'
+import { commit, openStore } from '#support/core/mvcc.ts'
 
 t.test('meters equal a naive sum, whenever writes, new prefixes and snapshots come', async (t) => {
   let writesAmidCounts = 0

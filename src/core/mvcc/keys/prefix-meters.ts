@@ -4,10 +4,10 @@
 // `uncounted` (prefix-meters.test.ts). A change of such a key adjusts them at once; any other change is seen when the
 // count gets there.
 
-import { type Key, prefixEnd } from '../../../base/index.js'
-import type { KeyIndex } from './key-index.js'
-import type { KeyRecord } from './key-record.js'
-import type { Steps } from '../slices.js'
+import { type Key, prefixEnd } from '../../../base/index.ts'
+import type { KeyIndex } from './key-index.ts'
+import type { KeyRecord } from './key-record.ts'
+import type { Steps } from '../slices.ts'
 
 const STEP_KEYS = 512
 

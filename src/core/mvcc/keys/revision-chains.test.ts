@@ -1,8 +1,8 @@
 // Compares chains with lists of pairs.
 import t from 'tap'
-import { seededRandom, seedsToRun } from '#support/base.js'
-import type { Random } from '../../../env/index.js'
-import { NO_CHAIN, RevisionChains } from './revision-chains.js'
+import { seededRandom, seedsToRun } from '#support/base.ts'
+import type { Random } from '../../../env/index.ts'
+import { NO_CHAIN, RevisionChains } from './revision-chains.ts'
 
 type Pair = readonly [main: number, sub: number]
 

@@ -13,8 +13,8 @@
 //
 // A page holds blocks of one size. Freed blocks are reused, and empty pages are given up.
 
-import { invariant } from '../../../base/index.js'
-import { PageTable, SlotAllocator } from './slot-pages.js'
+import { invariant } from '../../../base/index.ts'
+import { PageTable, SlotAllocator } from './slot-pages.ts'
 
 /** Numbers per page: 128 KiB. */
 const PAGE_BITS = 14

@@ -1,7 +1,7 @@
 // Allocates fixed-size slots in pages of numbers, and frees a page with its last slot. Otherwise memory that once held
 // revisions could never be reused for keys, or the other way round.
 
-import { invariant } from '../../../base/index.js'
+import { invariant } from '../../../base/index.ts'
 
 const NO_SLOT = -1
 

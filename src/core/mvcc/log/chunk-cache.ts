@@ -1,7 +1,7 @@
 // The cache of chunk rows in memory.
 
-import type { ResidentRow } from './chunk-directory.js'
-import type { RowMemory } from './row-memory.js'
+import type { ResidentRow } from './chunk-directory.ts'
+import type { RowMemory } from './row-memory.ts'
 
 /**
  * A full cache shrinks to this fraction of its limit. Evicting one row at a time would be slow, because each iteration

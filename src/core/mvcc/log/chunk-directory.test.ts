@@ -1,7 +1,7 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { ChunkBuilder, ChunkView } from './chunk.js'
-import { type Chunk, ChunkDirectory } from './chunk-directory.js'
+import { seededRandom } from '#support/base.ts'
+import { ChunkBuilder, ChunkView } from './chunk.ts'
+import { type Chunk, ChunkDirectory } from './chunk-directory.ts'
 
 const FIELD_ENDS = {
   rowBytes: 2 ** 31,

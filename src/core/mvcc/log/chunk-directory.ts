@@ -2,9 +2,9 @@
 // not an object that the collector must visit, but a record of 32 bytes in a page of numbers. `Chunk` is a handle of
 // such a record, made for each lookup.
 
-import { invariant } from '../../../base/index.js'
-import type { ChunkView } from './chunk.js'
-import { PageTable, SlotAllocator } from '../keys/slot-pages.js'
+import { invariant } from '../../../base/index.ts'
+import type { ChunkView } from './chunk.ts'
+import { PageTable, SlotAllocator } from '../keys/slot-pages.ts'
 
 /** Offsets in a record, in words of 32 bits. In a free record the allocator uses the first two. */
 const SUB = 0

@@ -5,17 +5,17 @@
 // 3. A blocking read of the whole row.
 // 4. A *fetch*: an asynchronous read of only the value or of the whole row, in the thread pool.
 
-import { poison } from '../../../base/index.js'
-import { type Backend, type BufferAllocator, fetchRow } from '../../../env/index.js'
-import { CHUNK_BYTES, ChunkView, SMALL_CHUNK_BYTES } from './chunk.js'
-import { ChunkCache } from './chunk-cache.js'
-import type { Chunk, ResidentRow } from './chunk-directory.js'
-import { CorruptStore } from '../corrupt-store.js'
-import { LongReadQueue } from './long-read-queue.js'
-import type { ReadBackOff } from './read-back-off.js'
-import { revisionKey } from '../revision-key.js'
-import type { RowMemory } from './row-memory.js'
-import { ValueTables } from './value-tables.js'
+import { poison } from '../../../base/index.ts'
+import { type Backend, type BufferAllocator, fetchRow } from '../../../env/index.ts'
+import { CHUNK_BYTES, ChunkView, SMALL_CHUNK_BYTES } from './chunk.ts'
+import { ChunkCache } from './chunk-cache.ts'
+import type { Chunk, ResidentRow } from './chunk-directory.ts'
+import { CorruptStore } from '../corrupt-store.ts'
+import { LongReadQueue } from './long-read-queue.ts'
+import type { ReadBackOff } from './read-back-off.ts'
+import { revisionKey } from '../revision-key.ts'
+import type { RowMemory } from './row-memory.ts'
+import { ValueTables } from './value-tables.ts'
 
 /**
  * Fraction of the cache for rows, and its cap, if the backend can read single values. A cached row then saves only a

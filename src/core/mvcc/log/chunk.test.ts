@@ -1,8 +1,8 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { ChunkBuilder, ChunkView, deadRowKey, isDead, isDeadRowKey, markDead } from './chunk.js'
-import { CorruptStore } from '../corrupt-store.js'
-import { isTombstoneKey, readMainRevision, revisionKey, readSubRevision, writeRevisionKey } from '../revision-key.js'
+import { seededRandom } from '#support/base.ts'
+import { ChunkBuilder, ChunkView, deadRowKey, isDead, isDeadRowKey, markDead } from './chunk.ts'
+import { CorruptStore } from '../corrupt-store.ts'
+import { isTombstoneKey, readMainRevision, revisionKey, readSubRevision, writeRevisionKey } from '../revision-key.ts'
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex')
 

@@ -15,7 +15,7 @@
 // chunk's row key + 0x64 'd' (so it follows the chunk in key order), value = a bit per revision (bit i&7 of byte i>>3),
 // set when revision i was removed.
 
-import { CorruptStore } from '../corrupt-store.js'
+import { CorruptStore } from '../corrupt-store.ts'
 import {
   compareRevisions,
   isTombstoneKey,
@@ -25,7 +25,7 @@ import {
   readSubRevision,
   TOMBSTONE_KEY_BYTES,
   writeRevisionKey,
-} from '../revision-key.js'
+} from '../revision-key.ts'
 
 /** Size at which a chunk is closed. A single larger revision makes a larger chunk. */
 export const CHUNK_BYTES = 16 * 1024

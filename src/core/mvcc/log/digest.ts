@@ -6,9 +6,9 @@
 // Rejected: a CRC for each revision. It would also save reading a chunk that loses some, but costs memory for each key.
 
 import { crc32c } from '@node-rs/crc32'
-import { combineCrc } from '../../../base/index.js'
-import { CHUNK_ENTRY_BYTES, CHUNK_HEADER_BYTES, type ChunkView } from './chunk.js'
-import type { Chunk } from './chunk-directory.js'
+import { combineCrc } from '../../../base/index.ts'
+import { CHUNK_ENTRY_BYTES, CHUNK_HEADER_BYTES, type ChunkView } from './chunk.ts'
+import type { Chunk } from './chunk-directory.ts'
 
 /** CRC-32C, size and number of some revisions: for each its revision key, then its KeyValue. */
 export interface Digest {

@@ -1,7 +1,7 @@
 // The result of looking up a revision.
 
-import { EMPTY_BYTES } from '../../../base/index.js'
-import { CHUNK_BYTES } from './chunk.js'
+import { EMPTY_BYTES } from '../../../base/index.ts'
+import { CHUNK_BYTES } from './chunk.ts'
 
 /** Location of a KeyValue; refilled by each lookup, and valid until the next read or write. */
 export class FoundValue {

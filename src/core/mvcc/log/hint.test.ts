@@ -1,11 +1,11 @@
 import t from 'tap'
-import { keyOf, leaseId } from '../../../base/index.js'
-import { seededRandom, type SeededRandom } from '#support/base.js'
-import { encodeKeyValue, encodeTombstone } from '../../../proto/index.js'
-import { ChunkBuilder, deadRowKey } from './chunk.js'
-import { CorruptStore } from '../corrupt-store.js'
-import { hintOf, HintReader } from './hint.js'
-import { revisionKey } from '../revision-key.js'
+import { keyOf, leaseId } from '../../../base/index.ts'
+import { seededRandom, type SeededRandom } from '#support/base.ts'
+import { encodeKeyValue, encodeTombstone } from '../../../proto/index.ts'
+import { ChunkBuilder, deadRowKey } from './chunk.ts'
+import { CorruptStore } from '../corrupt-store.ts'
+import { hintOf, HintReader } from './hint.ts'
+import { revisionKey } from '../revision-key.ts'
 
 const LEASES = [0n, 0n, 1n, -1n, 2n ** 63n - 1n, -(2n ** 63n)].map(leaseId)
 

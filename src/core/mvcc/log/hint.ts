@@ -14,12 +14,12 @@ import {
   NO_LEASE,
   putVarint,
   poison,
-} from '../../../base/index.js'
-import type { BackendSlice, RowSource } from '../../../env/index.js'
-import { KeyValueView, MalformedMessage, Reader } from '../../../proto/index.js'
-import { ChunkView, isDead, isDeadRowKey } from './chunk.js'
-import { CorruptStore } from '../corrupt-store.js'
-import { isTombstoneKey, readMainRevision, readSubRevision } from '../revision-key.js'
+} from '../../../base/index.ts'
+import type { BackendSlice, RowSource } from '../../../env/index.ts'
+import { KeyValueView, MalformedMessage, Reader } from '../../../proto/index.ts'
+import { ChunkView, isDead, isDeadRowKey } from './chunk.ts'
+import { CorruptStore } from '../corrupt-store.ts'
+import { isTombstoneKey, readMainRevision, readSubRevision } from '../revision-key.ts'
 
 const CHUNK = 1
 const DEAD = 2

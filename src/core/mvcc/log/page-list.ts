@@ -5,10 +5,10 @@
 //
 // The read-ahead cannot become stale: it stores values by revision, and the index decides which revisions a page has.
 
-import { EMPTY_BYTES, type Key } from '../../../base/index.js'
-import { CHUNK_BYTES } from './chunk.js'
-import type { FoundValue } from './found-value.js'
-import { nextKey } from '../keys/key-index.js'
+import { EMPTY_BYTES, type Key } from '../../../base/index.ts'
+import { CHUNK_BYTES } from './chunk.ts'
+import type { FoundValue } from './found-value.ts'
+import { nextKey } from '../keys/key-index.ts'
 
 /** Default limit of the values fetched for later pages. */
 const AHEAD_BYTES_MAX = 16 * 1024 * 1024

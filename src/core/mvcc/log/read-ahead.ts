@@ -6,14 +6,14 @@
 // The scans of a pass reuse their memory. New memory for each would cost a page fault for every 4 KiB, and a full
 // collection for every 64 MiB.
 
-import { EMPTY_BYTES, keyOf, poison } from '../../../base/index.js'
-import type { Backend } from '../../../env/index.js'
-import { ChunkView } from './chunk.js'
-import type { Chunk } from './chunk-directory.js'
-import { missingChunkError } from './chunk-rows.js'
-import { revisionKey } from '../revision-key.js'
-import type { RevisionLog } from './revision-log.js'
-import type { Steps } from '../slices.js'
+import { EMPTY_BYTES, keyOf, poison } from '../../../base/index.ts'
+import type { Backend } from '../../../env/index.ts'
+import { ChunkView } from './chunk.ts'
+import type { Chunk } from './chunk-directory.ts'
+import { missingChunkError } from './chunk-rows.ts'
+import { revisionKey } from '../revision-key.ts'
+import type { RevisionLog } from './revision-log.ts'
+import type { Steps } from '../slices.ts'
 
 /** Limits of how far ahead of the pass rows are fetched. The next scan starts when half of this window is used up. */
 const WINDOW_BYTES = 2 * 1024 * 1024

@@ -1,7 +1,7 @@
 import t from 'tap'
-import { HandClock } from '#support/env.js'
-import { schedulerOf } from '../../../env/index.js'
-import { ReadBackOff } from './read-back-off.js'
+import { HandClock } from '#support/env.ts'
+import { schedulerOf } from '../../../env/index.ts'
+import { ReadBackOff } from './read-back-off.ts'
 
 function read(reads: ReadBackOff, clock: HandClock, ms: number): boolean {
   if (!reads.begin()) return false

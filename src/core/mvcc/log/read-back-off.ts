@@ -8,7 +8,7 @@
 // Every other slow read is blamed on the disk, although not every system counts switches. So fast reads earn credit,
 // slow ones spend it, and only an overdraft makes reads asynchronous.
 
-import { type Scheduler, TURN_MS } from '../../../env/index.js'
+import { type Scheduler, TURN_MS } from '../../../env/index.ts'
 
 /** Time for which blocking reads may go on after their time slice, so that a small request avoids the thread pool. */
 const OVERRUN_MS = 1

@@ -1,7 +1,7 @@
 import t from 'tap'
-import type { Backend } from '../../../env/index.js'
-import { CHUNK_BYTES, ChunkBuilder, type ChunkView } from './chunk.js'
-import { RevisionLog } from './revision-log.js'
+import type { Backend } from '../../../env/index.ts'
+import { CHUNK_BYTES, ChunkBuilder, type ChunkView } from './chunk.ts'
+import { RevisionLog } from './revision-log.ts'
 
 t.test('smaller caches free the spare slots beyond their limit', async (t) => {
   const log = new RevisionLog({} as unknown as Backend, 0)

@@ -1,8 +1,8 @@
 // All revisions in revision order: packed in chunks (chunk.ts) of which the backend has the rows, the newest ones still
 // in the tail. What a batch being written holds stays in memory until the backend has it, so reads never see a gap.
 
-import { BlockPool, copyBytes, keyOf } from '../../../base/index.js'
-import type { Backend, BackendRow, Bucket, RowSink, BufferAllocator } from '../../../env/index.js'
+import { BlockPool, copyBytes, keyOf } from '../../../base/index.ts'
+import type { Backend, BackendRow, Bucket, RowSink, BufferAllocator } from '../../../env/index.ts'
 import {
   CHUNK_BYTES,
   CHUNK_ENTRY_BYTES,
@@ -13,17 +13,17 @@ import {
   writeSinglePutHeader,
   SINGLE_PUT_HEADER_BYTES,
   SMALL_CHUNK_BYTES,
-} from './chunk.js'
-import { type Chunk, ChunkDirectory, type ResidentRow } from './chunk-directory.js'
-import { ChunkRows } from './chunk-rows.js'
-import { CorruptStore } from '../corrupt-store.js'
-import { digestNewRow, EMPTY_DIGEST } from './digest.js'
-import { FoundValue } from './found-value.js'
-import { PagedListCache } from './page-list.js'
-import { compareRevisions, REVISION_KEY_BYTES, revisionKey, TOMBSTONE_KEY_BYTES } from '../revision-key.js'
-import { RowMemory } from './row-memory.js'
-import { awaitSteps, type Steps } from '../slices.js'
-import { RevisionLogTail, TailRevision } from './tail.js'
+} from './chunk.ts'
+import { type Chunk, ChunkDirectory, type ResidentRow } from './chunk-directory.ts'
+import { ChunkRows } from './chunk-rows.ts'
+import { CorruptStore } from '../corrupt-store.ts'
+import { digestNewRow, EMPTY_DIGEST } from './digest.ts'
+import { FoundValue } from './found-value.ts'
+import { PagedListCache } from './page-list.ts'
+import { compareRevisions, REVISION_KEY_BYTES, revisionKey, TOMBSTONE_KEY_BYTES } from '../revision-key.ts'
+import { RowMemory } from './row-memory.ts'
+import { awaitSteps, type Steps } from '../slices.ts'
+import { RevisionLogTail, TailRevision } from './tail.ts'
 
 /** Most bytes that a revision takes in a chunk besides its KeyValue. */
 const REVISION_BYTES = CHUNK_ENTRY_BYTES + TOMBSTONE_KEY_BYTES

@@ -1,11 +1,11 @@
 // Converts between chunk rows and etcd's form of the bucket `key`, one row per revision: import and export of a
 // database.
 
-import { concatBytes, EMPTY_BYTES } from '../../../base/index.js'
-import type { RowSink, RowSource } from '../../../env/index.js'
-import { CHUNK_BYTES, CHUNK_ENTRY_BYTES, ChunkBuilder, ChunkView, isDead, isDeadRowKey } from './chunk.js'
-import { LOST_PUTS_KEY, LostPuts } from '../keys/lost-puts.js'
-import { HintReader } from './hint.js'
+import { concatBytes, EMPTY_BYTES } from '../../../base/index.ts'
+import type { RowSink, RowSource } from '../../../env/index.ts'
+import { CHUNK_BYTES, CHUNK_ENTRY_BYTES, ChunkBuilder, ChunkView, isDead, isDeadRowKey } from './chunk.ts'
+import { LOST_PUTS_KEY, LostPuts } from '../keys/lost-puts.ts'
+import { HintReader } from './hint.ts'
 import {
   isTombstoneKey,
   readMainRevision,
@@ -13,7 +13,7 @@ import {
   revisionKey,
   readSubRevision,
   TOMBSTONE_KEY_BYTES,
-} from '../revision-key.js'
+} from '../revision-key.ts'
 
 export interface RevisionRow {
   /** 17 bytes, 18 for a tombstone. */

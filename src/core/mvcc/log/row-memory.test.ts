@@ -1,10 +1,10 @@
 import t from 'tap'
-import { type Key, NO_LEASE } from '../../../base/index.js'
-import { CHUNK_BYTES, ChunkBuilder, ChunkView } from './chunk.js'
-import { OPEN_END } from '../keys/key-index.js'
-import { RangeQuery } from '../read/range.js'
-import { RowMemory } from './row-memory.js'
-import { commit, key, MemoryBackend, openStore, rangeOf, value } from '#support/core/mvcc.js'
+import { type Key, NO_LEASE } from '../../../base/index.ts'
+import { CHUNK_BYTES, ChunkBuilder, ChunkView } from './chunk.ts'
+import { OPEN_END } from '../keys/key-index.ts'
+import { RangeQuery } from '../read/range.ts'
+import { RowMemory } from './row-memory.ts'
+import { commit, key, MemoryBackend, openStore, rangeOf, value } from '#support/core/mvcc.ts'
 
 const SLOT = CHUNK_BYTES
 

@@ -4,8 +4,8 @@
 // Heap::ReportExternalMemoryPressure). With a new row for every 16 KiB written there was a collection every two
 // seconds, with delays of the event loop of up to 100 ms.
 
-import { poison } from '../../../base/index.js'
-import { CHUNK_BYTES, type ChunkView } from './chunk.js'
+import { poison } from '../../../base/index.ts'
+import { CHUNK_BYTES, type ChunkView } from './chunk.ts'
 
 /** Maximum size of a full chunk's row. */
 const SLOT_BYTES = CHUNK_BYTES

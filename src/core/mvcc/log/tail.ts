@@ -1,8 +1,8 @@
 // The newest revisions, which are not packed into chunks yet.
 
-import { invariant, poison } from '../../../base/index.js'
-import { compareRevisions } from '../revision-key.js'
-import { CHUNK_BYTES } from './chunk.js'
+import { invariant, poison } from '../../../base/index.ts'
+import { compareRevisions } from '../revision-key.ts'
+import { CHUNK_BYTES } from './chunk.ts'
 
 export class TailRevision {
   readonly main: number

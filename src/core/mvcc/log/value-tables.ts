@@ -19,10 +19,10 @@
 // reads through the thread pool.
 
 import { crc32 } from '@node-rs/crc32'
-import type { Backend, RowPart } from '../../../env/index.js'
-import { CHUNK_BYTES, type ChunkView } from './chunk.js'
-import type { Chunk } from './chunk-directory.js'
-import { revisionKey } from '../revision-key.js'
+import type { Backend, RowPart } from '../../../env/index.ts'
+import { CHUNK_BYTES, type ChunkView } from './chunk.ts'
+import type { Chunk } from './chunk-directory.ts'
+import { revisionKey } from '../revision-key.ts'
 
 const COUNT_AT = 8
 const HEAD_BYTES = 10

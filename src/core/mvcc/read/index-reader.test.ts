@@ -1,12 +1,12 @@
 import t from 'tap'
-import { type Key, OPEN_END, keyOf, prefixEnd } from '../../../base/index.js'
-import { type SeededRandom, seededRandom, seedsToRun } from '#support/base.js'
-import type { quoratepb } from '../../../proto/index.js'
-import type { KeyInterval } from './index-reader.js'
-import { type Steps, runStepsToEnd } from '../slices.js'
-import { type PlainChange, RandomHistory } from '#support/core/mvcc/histories.js'
-import { commit } from '#support/core/mvcc.js'
-import { UsageReport } from './usage-report.js'
+import { type Key, OPEN_END, keyOf, prefixEnd } from '../../../base/index.ts'
+import { type SeededRandom, seededRandom, seedsToRun } from '#support/base.ts'
+import type { quoratepb } from '../../../proto/index.ts'
+import type { KeyInterval } from './index-reader.ts'
+import { type Steps, runStepsToEnd } from '../slices.ts'
+import { type PlainChange, RandomHistory } from '#support/core/mvcc/histories.ts'
+import { commit } from '#support/core/mvcc.ts'
+import { UsageReport } from './usage-report.ts'
 
 const ALL = [{ lo: '' as Key, hi: OPEN_END }]
 

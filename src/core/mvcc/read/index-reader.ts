@@ -1,14 +1,14 @@
 // Answers the Inspect service from the key index alone: sizes, lists of keys, and the revisions of a key.
 
-import { type Key, bytesOfKey, nextLevelLength, prefixEnd } from '../../../base/index.js'
-import { messageOf, quoratepb, tombstoneBytes } from '../../../proto/index.js'
-import { CHUNK_ENTRY_BYTES } from '../log/chunk.js'
-import { type KeyIndex, nextKey } from '../keys/key-index.js'
-import { type KeyRecord, KeyState } from '../keys/key-record.js'
-import { LEASE_BYTES_END } from '../keys/revision-chains.js'
-import { REVISION_KEY_BYTES, TOMBSTONE_KEY_BYTES } from '../revision-key.js'
-import type { Steps } from '../slices.js'
-import { Usage, type UsageReport } from './usage-report.js'
+import { type Key, bytesOfKey, nextLevelLength, prefixEnd } from '../../../base/index.ts'
+import { messageOf, quoratepb, tombstoneBytes } from '../../../proto/index.ts'
+import { CHUNK_ENTRY_BYTES } from '../log/chunk.ts'
+import { type KeyIndex, nextKey } from '../keys/key-index.ts'
+import { type KeyRecord, KeyState } from '../keys/key-record.ts'
+import { LEASE_BYTES_END } from '../keys/revision-chains.ts'
+import { REVISION_KEY_BYTES, TOMBSTONE_KEY_BYTES } from '../revision-key.ts'
+import type { Steps } from '../slices.ts'
+import { Usage, type UsageReport } from './usage-report.ts'
 
 /** The keys of [lo, hi); `hi` may be OPEN_END. */
 export interface KeyInterval {

@@ -1,9 +1,9 @@
 // Walks the keys that match a range query, in key order, a step at a time.
 
-import type { Key } from '../../../base/index.js'
-import { type KeyIndex, nextKey, OPEN_END } from '../keys/key-index.js'
-import { type KeyRecord, KeyState } from '../keys/key-record.js'
-import type { RangeQuery } from './range.js'
+import type { Key } from '../../../base/index.ts'
+import { type KeyIndex, nextKey, OPEN_END } from '../keys/key-index.ts'
+import { type KeyRecord, KeyState } from '../keys/key-record.ts'
+import type { RangeQuery } from './range.ts'
 
 /** Most index records that one step visits: well below a millisecond. */
 export const RECORDS_PER_WALK_STEP = 512

@@ -3,13 +3,13 @@
 // many of them. Since the sizes are known, each value can go straight to its place in the response, in whatever order
 // it arrives.
 
-import { varintSize } from '../../../base/index.js'
-import { CorruptStore } from '../corrupt-store.js'
-import type { ChunkView } from '../log/chunk.js'
-import { FoundValue } from '../log/found-value.js'
-import type { PagedListReadAhead } from '../log/page-list.js'
-import type { RevisionLog } from '../log/revision-log.js'
-import type { Steps } from '../slices.js'
+import { varintSize } from '../../../base/index.ts'
+import { CorruptStore } from '../corrupt-store.ts'
+import type { ChunkView } from '../log/chunk.ts'
+import { FoundValue } from '../log/found-value.ts'
+import type { PagedListReadAhead } from '../log/page-list.ts'
+import type { RevisionLog } from '../log/revision-log.ts'
+import type { Steps } from '../slices.ts'
 
 /** Takes the KeyValue `bytes[start, end)`, borrowed, of pair `i`. */
 export type OnPair = (i: number, bytes: Uint8Array, start: number, end: number) => void

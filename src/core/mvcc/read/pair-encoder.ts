@@ -1,11 +1,11 @@
 // Encodes the pairs of a range as a repeated field, one window of the response at a time.
 
-import { BLOCK_BYTES, type BlockPool, type PooledBytes } from '../../../base/index.js'
-import { CHUNK_BYTES } from '../log/chunk.js'
-import { READ_AHEAD_PAIR_BYTES_MAX } from '../log/page-list.js'
-import { fieldBytes } from './pair-batch.js'
-import type { RangeRead } from './range-read.js'
-import type { Steps } from '../slices.js'
+import { BLOCK_BYTES, type BlockPool, type PooledBytes } from '../../../base/index.ts'
+import { CHUNK_BYTES } from '../log/chunk.ts'
+import { READ_AHEAD_PAIR_BYTES_MAX } from '../log/page-list.ts'
+import { fieldBytes } from './pair-batch.ts'
+import type { RangeRead } from './range-read.ts'
+import type { Steps } from '../slices.ts'
 
 /** Largest window. Windows grow when values come from disk, because values of one row and window share a read. */
 const WINDOW_BYTES_MAX = 16 * 1024 * 1024

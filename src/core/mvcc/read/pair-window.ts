@@ -5,13 +5,13 @@
 // Differs: etcd 3.7 omits the lease from a keys-only read, unless it is sorted by value. Earlier versions return it.
 // Rejected: the lease in the index. It would cost 8 bytes for every revision.
 
-import { EMPTY_BYTES, type Key, type PooledBytes, NO_LEASE, putVarint } from '../../../base/index.js'
-import { encodeKeyValue, keyValueBytes, leaseOf } from '../../../proto/index.js'
-import { CorruptStore } from '../corrupt-store.js'
-import type { KeyRecord, KeyState } from '../keys/key-record.js'
-import { fieldBytes, type OnPair, PairBatch, type PairDestination, type PairReadOptions } from './pair-batch.js'
-import type { RevisionLog } from '../log/revision-log.js'
-import type { Steps } from '../slices.js'
+import { EMPTY_BYTES, type Key, type PooledBytes, NO_LEASE, putVarint } from '../../../base/index.ts'
+import { encodeKeyValue, keyValueBytes, leaseOf } from '../../../proto/index.ts'
+import { CorruptStore } from '../corrupt-store.ts'
+import type { KeyRecord, KeyState } from '../keys/key-record.ts'
+import { fieldBytes, type OnPair, PairBatch, type PairDestination, type PairReadOptions } from './pair-batch.ts'
+import type { RevisionLog } from '../log/revision-log.ts'
+import type { Steps } from '../slices.ts'
 
 /** Tags of a KeyValue's fields. */
 const KEY = 0x0a

@@ -1,16 +1,16 @@
 // A consistent view of the store for reads that span event-loop turns, such as a large response to a slow client. It
 // pins its revisions against compaction, and is revoked when that pin expires (read-pins.ts).
 
-import type { TaskQueue } from '../../../env/index.js'
-import { IndexReader } from './index-reader.js'
-import type { KeyIndex } from '../keys/key-index.js'
-import { PairEncoder } from './pair-encoder.js'
-import type { RangeQuery } from './range.js'
-import { RangeRead } from './range-read.js'
-import type { ExpiryCause, Pin, PinHolder, ReadPins } from './read-pins.js'
-import type { RevisionLog } from '../log/revision-log.js'
-import { RevisionView } from './revision-view.js'
-import type { Steps } from '../slices.js'
+import type { TaskQueue } from '../../../env/index.ts'
+import { IndexReader } from './index-reader.ts'
+import type { KeyIndex } from '../keys/key-index.ts'
+import { PairEncoder } from './pair-encoder.ts'
+import type { RangeQuery } from './range.ts'
+import { RangeRead } from './range-read.ts'
+import type { ExpiryCause, Pin, PinHolder, ReadPins } from './read-pins.ts'
+import type { RevisionLog } from '../log/revision-log.ts'
+import { RevisionView } from './revision-view.ts'
+import type { Steps } from '../slices.ts'
 
 export type RevokeCause = ExpiryCause | 'canceled'
 

@@ -22,13 +22,13 @@
 // Rejected: one walk that lists all matches. It is a little faster, but the list of a million keys takes 40 MB for
 // every client.
 
-import { invariant, type Key } from '../../../base/index.js'
-import { etcdserverpb, pairTagOf } from '../../../proto/index.js'
-import { CHUNK_BYTES } from '../log/chunk.js'
-import type { KeyIndex } from '../keys/key-index.js'
-import { KeyRecord, KeyState } from '../keys/key-record.js'
-import { MatchWalk, RECORDS_PER_WALK_STEP } from './match-walk.js'
-import { PagedListReadAhead } from '../log/page-list.js'
+import { invariant, type Key } from '../../../base/index.ts'
+import { etcdserverpb, pairTagOf } from '../../../proto/index.ts'
+import { CHUNK_BYTES } from '../log/chunk.ts'
+import type { KeyIndex } from '../keys/key-index.ts'
+import { KeyRecord, KeyState } from '../keys/key-record.ts'
+import { MatchWalk, RECORDS_PER_WALK_STEP } from './match-walk.ts'
+import { PagedListReadAhead } from '../log/page-list.ts'
 import {
   BYTES_PER_PAIR,
   FETCH_BYTES,
@@ -37,12 +37,12 @@ import {
   PairBatch,
   type PairReadOptions,
   ROW_VALUES_MIN,
-} from './pair-batch.js'
-import { keyOnlyBytes, type HasKey, PairWindow, type PairWindowOptions } from './pair-window.js'
-import { type RangeQuery, SortTarget, tryReadKeyValue } from './range.js'
-import { rankingBytes, rankSteps } from './ranking.js'
-import type { RevisionLog } from '../log/revision-log.js'
-import type { Steps } from '../slices.js'
+} from './pair-batch.ts'
+import { keyOnlyBytes, type HasKey, PairWindow, type PairWindowOptions } from './pair-window.ts'
+import { type RangeQuery, SortTarget, tryReadKeyValue } from './range.ts'
+import { rankingBytes, rankSteps } from './ranking.ts'
+import type { RevisionLog } from '../log/revision-log.ts'
+import type { Steps } from '../slices.ts'
 
 /** Bytes of keys that are encoded between two chances to pause. */
 const STEP_BYTES = 256 * 1024

@@ -1,10 +1,10 @@
 // Worked examples of the rules of Range that are easy to get wrong; the property test covers the rest.
 import t from 'tap'
-import { NO_LEASE, leaseId } from '../../../base/index.js'
-import { KeyValueView } from '../../../proto/index.js'
-import { nextKey, OPEN_END, rangeEnd } from '../keys/key-index.js'
-import { RangeQuery, SortOrder, SortTarget } from './range.js'
-import type { Store } from '../store.js'
+import { NO_LEASE, leaseId } from '../../../base/index.ts'
+import { KeyValueView } from '../../../proto/index.ts'
+import { nextKey, OPEN_END, rangeEnd } from '../keys/key-index.ts'
+import { RangeQuery, SortOrder, SortTarget } from './range.ts'
+import type { Store } from '../store.ts'
 import {
   deleteRange,
   commit,
@@ -15,8 +15,8 @@ import {
   value,
   rangeOf,
   startRange,
-} from '#support/core/mvcc.js'
-import { quickClock } from '#support/env.js'
+} from '#support/core/mvcc.ts'
+import { quickClock } from '#support/env.ts'
 
 const put = (store: Store, name: string, text: string, lease = NO_LEASE): void => {
   const txn = store.beginWrite()

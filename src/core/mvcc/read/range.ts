@@ -1,10 +1,10 @@
 // Range queries, and the read of a single key. All other reads go in stages (range-read.ts).
 
-import { BLOCK_BYTES, type Key } from '../../../base/index.js'
-import { FoundValue } from '../log/found-value.js'
-import type { KeyIndex } from '../keys/key-index.js'
-import { KeyState } from '../keys/key-record.js'
-import type { RevisionLog } from '../log/revision-log.js'
+import { BLOCK_BYTES, type Key } from '../../../base/index.ts'
+import { FoundValue } from '../log/found-value.ts'
+import type { KeyIndex } from '../keys/key-index.ts'
+import { KeyState } from '../keys/key-record.ts'
+import type { RevisionLog } from '../log/revision-log.ts'
 
 /** Values of RangeRequest.SortOrder. */
 export const SortOrder = { none: 0, ascend: 1, descend: 2 } as const

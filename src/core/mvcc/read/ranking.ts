@@ -1,13 +1,13 @@
 // Orders the matches of a range that is not in ascending key order. A ranking is a list of record ids, which stay valid
 // while the read's revision is pinned. Keys that compare equal stay in ascending key order, in both directions.
 
-import { copyBytes, EMPTY_BYTES } from '../../../base/index.js'
-import { valueOf } from '../../../proto/index.js'
-import type { KeyState } from '../keys/key-record.js'
-import { type MatchWalk, RECORDS_PER_WALK_STEP } from './match-walk.js'
-import type { OnPair } from './pair-batch.js'
-import { type RangeQuery, SortOrder, SortTarget } from './range.js'
-import { sortSteps, type Steps } from '../slices.js'
+import { copyBytes, EMPTY_BYTES } from '../../../base/index.ts'
+import { valueOf } from '../../../proto/index.ts'
+import type { KeyState } from '../keys/key-record.ts'
+import { type MatchWalk, RECORDS_PER_WALK_STEP } from './match-walk.ts'
+import type { OnPair } from './pair-batch.ts'
+import { type RangeQuery, SortOrder, SortTarget } from './range.ts'
+import { sortSteps, type Steps } from '../slices.ts'
 
 /** Passes the stored KeyValue of each of `ids` to `onPair`, in any order. */
 export type ReadPairs = (ids: Uint32Array, onPair: OnPair) => Steps<void>

@@ -1,7 +1,7 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { HandClock } from '#support/env.js'
-import { PIN_GRACE_MS, type Pin, ReadPins } from './read-pins.js'
+import { seededRandom } from '#support/base.ts'
+import { HandClock } from '#support/env.ts'
+import { PIN_GRACE_MS, type Pin, ReadPins } from './read-pins.ts'
 
 t.test('a wait ends with the last pin below its revision, also one that came later', async (t) => {
   const random = seededRandom()

@@ -7,7 +7,7 @@
 //
 // The timeout runs from the start of the wait, so a holder cannot extend it by moving its pin to the next revision.
 
-import type { Clock, Timer } from '../../../env/index.js'
+import type { Clock, Timer } from '../../../env/index.ts'
 
 export type ExpiryCause = 'compaction' | 'snapshot' | 'close'
 

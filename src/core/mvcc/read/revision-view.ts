@@ -1,13 +1,13 @@
 // The store at one revision, for evaluating a transaction's compares over ranges of any size.
 
-import type { Key } from '../../../base/index.js'
-import { type KeyIndex, OPEN_END } from '../keys/key-index.js'
-import { type KeyRecord, KeyState } from '../keys/key-record.js'
-import { CHUNK_BYTES } from '../log/chunk.js'
-import type { LongReadQueue } from '../log/long-read-queue.js'
-import { FoundValue } from '../log/found-value.js'
-import type { RevisionLog } from '../log/revision-log.js'
-import type { Steps } from '../slices.js'
+import type { Key } from '../../../base/index.ts'
+import { type KeyIndex, OPEN_END } from '../keys/key-index.ts'
+import { type KeyRecord, KeyState } from '../keys/key-record.ts'
+import { CHUNK_BYTES } from '../log/chunk.ts'
+import type { LongReadQueue } from '../log/long-read-queue.ts'
+import { FoundValue } from '../log/found-value.ts'
+import type { RevisionLog } from '../log/revision-log.ts'
+import type { Steps } from '../slices.ts'
 
 /** Index records visited per step. */
 const WALK_STEP = 512

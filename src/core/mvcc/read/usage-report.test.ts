@@ -1,7 +1,7 @@
 import t from 'tap'
-import { type Key, keyOf } from '../../../base/index.js'
-import { seededRandom } from '#support/base.js'
-import { Usage, UsageReport } from './usage-report.js'
+import { type Key, keyOf } from '../../../base/index.ts'
+import { seededRandom } from '#support/base.ts'
+import { Usage, UsageReport } from './usage-report.ts'
 
 /** Returns the prefixes with their numbers of keys, which have 100 bytes each. */
 function prefixesOf(keys: readonly string[], depth = 2, limit = 30, prefix = ''): [string, number][] {

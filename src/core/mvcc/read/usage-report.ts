@@ -8,8 +8,8 @@
 //   my-app:1, my-app:2          my-app: is a level, and my- is none
 //   ns-1/a, ns-2/a              ns-1/ and ns-2/ are levels, and ns- is none
 
-import { type Key, PREFIX_LEVEL_BYTES_MAX, TopList, bytesOfKey, nextLevelLength } from '../../../base/index.js'
-import { messageOf, quoratepb } from '../../../proto/index.js'
+import { type Key, PREFIX_LEVEL_BYTES_MAX, TopList, bytesOfKey, nextLevelLength } from '../../../base/index.ts'
+import { messageOf, quoratepb } from '../../../proto/index.ts'
 
 /** Figures of one key or one prefix, as in `quoratepb.PrefixUsage`. */
 export class Usage {

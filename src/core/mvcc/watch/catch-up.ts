@@ -32,14 +32,14 @@
 //   large revision   the watcher leaves before that revision, and receives it from large-revisions.ts
 //   cancel, close    the watcher leaves, and its batch is dropped
 
-import type { Steps } from '../../../env/index.js'
-import { EventBatch, wantsChange, type Watcher, WatcherGroup, WatcherState } from './watcher.js'
-import { ResumingWatchers } from './resuming.js'
-import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './cost.js'
-import type { SharedEvent } from './event.js'
-import { HistoryScan } from './history-scan.js'
-import type { WatchRegistryView } from './watch-registry-view.js'
-import type { Change } from './source.js'
+import type { Steps } from '../../../env/index.ts'
+import { EventBatch, wantsChange, type Watcher, WatcherGroup, WatcherState } from './watcher.ts'
+import { ResumingWatchers } from './resuming.ts'
+import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './cost.ts'
+import type { SharedEvent } from './event.ts'
+import { HistoryScan } from './history-scan.ts'
+import type { WatchRegistryView } from './watch-registry-view.ts'
+import type { Change } from './source.ts'
 
 export interface CatchUpLimits {
   /** Maximum number of watchers that share one scan of the history (a pass). */

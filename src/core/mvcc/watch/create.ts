@@ -1,9 +1,9 @@
 // Validates a WatchCreateRequest, in the same order as etcd. Checks that need the stream's state are in stream.ts.
 
-import { Code, type Status } from '../../../env/index.js'
-import { keyOf } from '../../../base/index.js'
-import type { etcdserverpb } from '../../../proto/index.js'
-import type { WatchRange } from './watcher.js'
+import { Code, type Status } from '../../../env/index.ts'
+import { keyOf } from '../../../base/index.ts'
+import type { etcdserverpb } from '../../../proto/index.ts'
+import type { WatchRange } from './watcher.ts'
 
 /** Reasons in canceled responses; clients match on the text. */
 export const CANCEL_REASON = {

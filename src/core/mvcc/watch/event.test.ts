@@ -1,8 +1,8 @@
 import t from 'tap'
-import { encodeDeletion, encodeKeyValue, mvccpb } from '../../../proto/index.js'
-import { NO_LEASE } from '../../../base/index.js'
-import { encodeEvent } from './event.js'
-import { bytes, key } from '#support/core/mvcc/watch.js'
+import { encodeDeletion, encodeKeyValue, mvccpb } from '../../../proto/index.ts'
+import { NO_LEASE } from '../../../base/index.ts'
+import { encodeEvent } from './event.ts'
+import { bytes, key } from '#support/core/mvcc/watch.ts'
 
 t.test('encodes like the codec of mvccpb.Event', async (t) => {
   for (const length of [0, 1, 100, 127, 128, 16_383, 16_384, 3_000_000]) {

@@ -4,12 +4,12 @@
 //                   12 len KeyValue  kv
 //                   1a len KeyValue  prev_kv; absent when there is none
 
-import { invariant, putVarint, varintSize, type LentBytes } from '../../../base/index.js'
-import type { BufferAllocator } from '../../../env/index.js'
-import { createRevisionOf } from '../../../proto/index.js'
-import { kvBytesOf, NewPut } from '../change.js'
-import type { RetainedHistory } from './retained-history.js'
-import { type Change, COLD } from './source.js'
+import { invariant, putVarint, varintSize, type LentBytes } from '../../../base/index.ts'
+import type { BufferAllocator } from '../../../env/index.ts'
+import { createRevisionOf } from '../../../proto/index.ts'
+import { kvBytesOf, NewPut } from '../change.ts'
+import type { RetainedHistory } from './retained-history.ts'
+import { type Change, COLD } from './source.ts'
 
 const TAG_TYPE = 0x08
 const TYPE_DELETE = 1

@@ -12,17 +12,17 @@
 //
 // Rejected: moving all synced watchers to the catch-up for a huge revision. It would be read once per 512 watchers.
 
-import type { Steps, Scheduler, TaskQueue } from '../../../env/index.js'
-import { kvBytesOf } from '../change.js'
-import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './cost.js'
-import type { SharedEvent } from './event.js'
-import { HistoryScan } from './history-scan.js'
-import { LiveEvent, liveEventMemory } from './live-event.js'
-import type { RegistryOptions, WatcherRegistry } from './registry.js'
-import type { HistoryHold } from './retained-history.js'
-import { SharedResponses } from './shared-responses.js'
-import type { Change } from './source.js'
-import { wantsChange, type Watcher, WatcherState } from './watcher.js'
+import type { Steps, Scheduler, TaskQueue } from '../../../env/index.ts'
+import { kvBytesOf } from '../change.ts'
+import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './cost.ts'
+import type { SharedEvent } from './event.ts'
+import { HistoryScan } from './history-scan.ts'
+import { LiveEvent, liveEventMemory } from './live-event.ts'
+import type { RegistryOptions, WatcherRegistry } from './registry.ts'
+import type { HistoryHold } from './retained-history.ts'
+import { SharedResponses } from './shared-responses.ts'
+import type { Change } from './source.ts'
+import { wantsChange, type Watcher, WatcherState } from './watcher.ts'
 
 /** Estimated memory of a collected event besides its bytes, and of its entry in a list. */
 const EVENT_BYTES = 256

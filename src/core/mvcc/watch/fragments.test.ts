@@ -1,8 +1,8 @@
 import t from 'tap'
-import { runSeed, seededRandom } from '#support/base.js'
-import { etcdserverpb } from '../../../proto/index.js'
-import { clusterId, memberId } from '../../../base/index.js'
-import { emptyWatchResponseSize, splitEvents } from './fragments.js'
+import { runSeed, seededRandom } from '#support/base.ts'
+import { etcdserverpb } from '../../../proto/index.ts'
+import { clusterId, memberId } from '../../../base/index.ts'
+import { emptyWatchResponseSize, splitEvents } from './fragments.ts'
 
 const encodedSize = (
   header: etcdserverpb.ResponseHeader,

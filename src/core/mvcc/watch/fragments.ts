@@ -3,8 +3,8 @@
 //   WatchResponse   0a len header, 10 watch_id, 18 created, 20 canceled, 28 compact_revision, 32 len cancel_reason,
 //                   38 01 fragment, then per event: 5a len Event
 
-import { varintSize } from '../../../base/index.js'
-import { etcdserverpb } from '../../../proto/index.js'
+import { varintSize } from '../../../base/index.ts'
+import { etcdserverpb } from '../../../proto/index.ts'
 
 /** Encoded size of the field `fragment = true`. */
 export const FRAGMENT_FLAG_BYTES = 2

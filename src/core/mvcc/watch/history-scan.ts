@@ -2,14 +2,14 @@
 // revisions all use this loop. It waits for rows and previous values that are on the disk, stops if a compaction
 // removes what it needs, and continues in the new store if a snapshot replaces the old one.
 
-import type { Key } from '../../../base/index.js'
-import type { Steps } from '../../../env/index.js'
-import { kvBytesOf } from '../change.js'
-import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './cost.js'
-import { briefEventMemory, keptEventMemory, SharedEvent } from './event.js'
-import type { WatchRegistryView } from './watch-registry-view.js'
-import type { Change, HistoryReader } from './source.js'
-import { type WatchEventFilter, wantsChange, type WatcherGroup } from './watcher.js'
+import type { Key } from '../../../base/index.ts'
+import type { Steps } from '../../../env/index.ts'
+import { kvBytesOf } from '../change.ts'
+import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './cost.ts'
+import { briefEventMemory, keptEventMemory, SharedEvent } from './event.ts'
+import type { WatchRegistryView } from './watch-registry-view.ts'
+import type { Change, HistoryReader } from './source.ts'
+import { type WatchEventFilter, wantsChange, type WatcherGroup } from './watcher.ts'
 
 /** Maximum number of changes that are read from the history at once. */
 const SLICE_CHANGES = 256

@@ -1,10 +1,10 @@
 // Delivery of events: compaction, catching up, slow streams, fragments, publishing.
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { DirectWatchCodec, etcdserverpb } from '../../../proto/index.js'
-import { DEFAULT_WATCH_LIMITS } from './hub.js'
-import { Bench, FRAGMENT_BYTES, text } from '#support/core/mvcc/watch/bench.js'
-import { bytes, put, type Operation } from '#support/core/mvcc/watch.js'
+import { seededRandom } from '#support/base.ts'
+import { DirectWatchCodec, etcdserverpb } from '../../../proto/index.ts'
+import { DEFAULT_WATCH_LIMITS } from './hub.ts'
+import { Bench, FRAGMENT_BYTES, text } from '#support/core/mvcc/watch/bench.ts'
+import { bytes, put, type Operation } from '#support/core/mvcc/watch.ts'
 
 // Compaction
 

@@ -1,10 +1,10 @@
 // Progress notices, requested and periodic.
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { WatchHub } from './hub.js'
-import { Bench } from '#support/core/mvcc/watch/bench.js'
-import { createRequest, headerFor, MemorySource, put, TestSink } from '#support/core/mvcc/watch.js'
-import { HubTurns } from '#support/core/mvcc/watch/turns.js'
+import { seededRandom } from '#support/base.ts'
+import { WatchHub } from './hub.ts'
+import { Bench } from '#support/core/mvcc/watch/bench.ts'
+import { createRequest, headerFor, MemorySource, put, TestSink } from '#support/core/mvcc/watch.ts'
+import { HubTurns } from '#support/core/mvcc/watch/turns.ts'
 
 t.test('answers a progress request with id -1 when every watcher of the stream is synced', async (t) => {
   const bench = new Bench()

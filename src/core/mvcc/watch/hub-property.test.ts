@@ -6,14 +6,14 @@
 // Some seeds add large values, little memory, clients that pause within a response or stop reading, permissions that
 // change, refused requests, and calls that end while a response is sent.
 import t from 'tap'
-import { hasFixedSeeds, type SeededRandom, seededRandom, seedsToRun } from '#support/base.js'
-import { Code } from '../../../env/index.js'
-import { THROTTLED_RESPONSE_BYTES } from './backlog.js'
-import { CANCEL_REASON } from './create.js'
-import { WatchHub } from './hub.js'
-import { etcdserverpb } from '../../../proto/index.js'
-import type { Change } from './source.js'
-import { type HubStream, STALLED_MS } from './stream.js'
+import { hasFixedSeeds, type SeededRandom, seededRandom, seedsToRun } from '#support/base.ts'
+import { Code } from '../../../env/index.ts'
+import { THROTTLED_RESPONSE_BYTES } from './backlog.ts'
+import { CANCEL_REASON } from './create.ts'
+import { WatchHub } from './hub.ts'
+import { etcdserverpb } from '../../../proto/index.ts'
+import type { Change } from './source.ts'
+import { type HubStream, STALLED_MS } from './stream.ts'
 import {
   createRequest,
   headerFor,
@@ -23,11 +23,11 @@ import {
   readEvent,
   type ReadEvent,
   sizeOf,
-} from '#support/core/mvcc/watch.js'
-import { check } from '#support/core/mvcc/search/check.js'
-import { ModelMemory } from '#support/core/mvcc/watch/model-memory.js'
-import { ModelSink } from '#support/core/mvcc/watch/model-sink.js'
-import { HubTurns } from '#support/core/mvcc/watch/turns.js'
+} from '#support/core/mvcc/watch.ts'
+import { check } from '#support/core/mvcc/search/check.ts'
+import { ModelMemory } from '#support/core/mvcc/watch/model-memory.ts'
+import { ModelSink } from '#support/core/mvcc/watch/model-sink.ts'
+import { HubTurns } from '#support/core/mvcc/watch/turns.ts'
 
 const SEEDS = 70
 const STEPS = 500

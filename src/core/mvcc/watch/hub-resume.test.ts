@@ -1,7 +1,7 @@
 // Watchers that resume one after the other share their reading of the history.
 import t, { type Test } from 'tap'
-import { put } from '#support/core/mvcc/watch.js'
-import { Bench, type Client } from '#support/core/mvcc/watch/bench.js'
+import { put } from '#support/core/mvcc/watch.ts'
+import { Bench, type Client } from '#support/core/mvcc/watch/bench.ts'
 
 const PER_REVISION = 100
 

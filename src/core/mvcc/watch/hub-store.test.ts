@@ -1,17 +1,17 @@
 // Tests the hub on the real store: unwritten rows, history read back from chunks, compactions.
 import { setImmediate } from 'node:timers/promises'
 import t from 'tap'
-import { type Key, NO_LEASE } from '../../../base/index.js'
-import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
-import { HandClock } from '#support/env.js'
-import { MemoryBackend, commit, openStore, sweep } from '#support/core/mvcc.js'
-import { coldBackend } from '#support/core/mvcc/cold.js'
-import { runStepsToEnd } from '../slices.js'
-import type { Store } from '../store.js'
-import { WatchHub } from './hub.js'
-import type { Change } from './source.js'
-import { bytes, createRequest, eventText, headerFor, key, TestSink } from '#support/core/mvcc/watch.js'
-import { HubTurns } from '#support/core/mvcc/watch/turns.js'
+import { type Key, NO_LEASE } from '../../../base/index.ts'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.ts'
+import { HandClock } from '#support/env.ts'
+import { MemoryBackend, commit, openStore, sweep } from '#support/core/mvcc.ts'
+import { coldBackend } from '#support/core/mvcc/cold.ts'
+import { runStepsToEnd } from '../slices.ts'
+import type { Store } from '../store.ts'
+import { WatchHub } from './hub.ts'
+import type { Change } from './source.ts'
+import { bytes, createRequest, eventText, headerFor, key, TestSink } from '#support/core/mvcc/watch.ts'
+import { HubTurns } from '#support/core/mvcc/watch/turns.ts'
 
 const turns = new HubTurns()
 

@@ -1,9 +1,9 @@
 // Life of a watcher: creation, ids, filters, cancellation and the end of streams.
 import t from 'tap'
-import { Code } from '../../../env/index.js'
-import { etcdserverpb } from '../../../proto/index.js'
-import { Bench } from '#support/core/mvcc/watch/bench.js'
-import { bytes, createRequest, del, put } from '#support/core/mvcc/watch.js'
+import { Code } from '../../../env/index.ts'
+import { etcdserverpb } from '../../../proto/index.ts'
+import { Bench } from '#support/core/mvcc/watch/bench.ts'
+import { bytes, createRequest, del, put } from '#support/core/mvcc/watch.ts'
 
 // Create
 

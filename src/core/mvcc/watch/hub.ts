@@ -28,15 +28,15 @@
 // The hub never blocks and owns no timer. No call does work that grows with the number of watchers or the size of a
 // revision: the scheduler runs the rest in later turns.
 
-import { type Key, invariant } from '../../../base/index.js'
-import type { Random, Steps } from '../../../env/index.js'
-import { DEFAULT_CATCH_UP_LIMITS } from './catch-up.js'
-import { UNITS_PER_EVENT } from './cost.js'
-import { FanOut } from './fan-out.js'
-import { type RegistryOptions, type WatchHubLimits, WatcherRegistry } from './registry.js'
-import type { Change, WatchSource } from './source.js'
-import { HubStream, type WatchSink } from './stream.js'
-import { WatcherState } from './watcher.js'
+import { type Key, invariant } from '../../../base/index.ts'
+import type { Random, Steps } from '../../../env/index.ts'
+import { DEFAULT_CATCH_UP_LIMITS } from './catch-up.ts'
+import { UNITS_PER_EVENT } from './cost.ts'
+import { FanOut } from './fan-out.ts'
+import { type RegistryOptions, type WatchHubLimits, WatcherRegistry } from './registry.ts'
+import type { Change, WatchSource } from './source.ts'
+import { HubStream, type WatchSink } from './stream.ts'
+import { WatcherState } from './watcher.ts'
 
 export const DEFAULT_WATCH_LIMITS: WatchHubLimits = {
   ...DEFAULT_CATCH_UP_LIMITS,

@@ -1,7 +1,7 @@
 import t from 'tap'
-import { runSeed, seededRandom } from '#support/base.js'
-import { IntervalSets, type RangeEnd } from './interval-sets.js'
-import { key } from '#support/core/mvcc/watch.js'
+import { runSeed, seededRandom } from '#support/base.ts'
+import { IntervalSets, type RangeEnd } from './interval-sets.ts'
+import { key } from '#support/core/mvcc/watch.ts'
 
 const found = (sets: IntervalSets<string>, at: string): string[] => {
   const into: Set<string>[] = []

@@ -10,7 +10,7 @@
 //       /             \
 //   [a, d) max d     [k, l) max l
 
-import type { Key } from '../../../base/index.js'
+import type { Key } from '../../../base/index.ts'
 
 /** Exclusive end of a range; undefined means no upper bound. */
 export type RangeEnd = Key | undefined

@@ -1,6 +1,6 @@
 // The responses of a large revision (large-revisions.ts), produced as fast as their clients read them.
 
-import type { PooledBytes } from '../../../base/index.js'
+import type { PooledBytes } from '../../../base/index.ts'
 import {
   type BlockGenerator,
   Code,
@@ -9,13 +9,13 @@ import {
   type Status,
   type Steps,
   Wakeup,
-} from '../../../env/index.js'
-import { etcdserverpb, eventPieces, frameEvents } from '../../../proto/index.js'
-import { FRAGMENT_FLAG_BYTES, eventSize } from './fragments.js'
-import { HistoryScan } from './history-scan.js'
-import type { WatchRegistryView } from './watch-registry-view.js'
-import type { HistoryHold } from './retained-history.js'
-import { type WatchEventFilter, type Watcher, WatcherGroup } from './watcher.js'
+} from '../../../env/index.ts'
+import { etcdserverpb, eventPieces, frameEvents } from '../../../proto/index.ts'
+import { FRAGMENT_FLAG_BYTES, eventSize } from './fragments.ts'
+import { HistoryScan } from './history-scan.ts'
+import type { WatchRegistryView } from './watch-registry-view.ts'
+import type { HistoryHold } from './retained-history.ts'
+import { type WatchEventFilter, type Watcher, WatcherGroup } from './watcher.ts'
 
 /** A large response is produced in blocks of about this many bytes. */
 const BLOCK_BYTES = 128 * 1024

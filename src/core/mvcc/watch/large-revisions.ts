@@ -5,16 +5,16 @@
 // options form a *cohort* and share the result. While the backlog has room, the cohort keeps the encoded events;
 // otherwise each response reads them again as fast as its client takes them (large-response.ts).
 
-import { TextMap } from '../../../base/index.js'
-import type { Steps } from '../../../env/index.js'
-import type { etcdserverpb } from '../../../proto/index.js'
-import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './cost.js'
-import { emptyWatchResponseSize } from './fragments.js'
-import { HistoryScan } from './history-scan.js'
-import { LargeEvents, largeResponse } from './large-response.js'
-import type { WatchRegistryView } from './watch-registry-view.js'
-import type { Change } from './source.js'
-import { type WatchEventFilter, type Watcher, WatcherGroup, WatcherState } from './watcher.js'
+import { TextMap } from '../../../base/index.ts'
+import type { Steps } from '../../../env/index.ts'
+import type { etcdserverpb } from '../../../proto/index.ts'
+import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './cost.ts'
+import { emptyWatchResponseSize } from './fragments.ts'
+import { HistoryScan } from './history-scan.ts'
+import { LargeEvents, largeResponse } from './large-response.ts'
+import type { WatchRegistryView } from './watch-registry-view.ts'
+import type { Change } from './source.ts'
+import { type WatchEventFilter, type Watcher, WatcherGroup, WatcherState } from './watcher.ts'
 
 /** Maximum number of large responses that are queued on a full stream. Further watchers wait until it drains. */
 const QUEUED_RESPONSES_MAX = 4096

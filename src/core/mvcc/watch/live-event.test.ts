@@ -1,14 +1,14 @@
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
-import { seededRandom, seedsToRun } from '#support/base.js'
-import { createRequest, headerFor, key, TestSink } from '#support/core/mvcc/watch.js'
-import { openStore } from '#support/core/mvcc.js'
-import { HubTurns } from '#support/core/mvcc/watch/turns.js'
-import { keepLent, type LeaseId, type LentBytes, NO_LEASE } from '../../../base/index.js'
-import { etcdserverpb, mvccpb } from '../../../proto/index.js'
-import { MemoryBackend } from '#support/core/mvcc.js'
-import type { StoredChange } from '../change.js'
-import { WatchHub } from './hub.js'
+import { seededRandom, seedsToRun } from '#support/base.ts'
+import { createRequest, headerFor, key, TestSink } from '#support/core/mvcc/watch.ts'
+import { openStore } from '#support/core/mvcc.ts'
+import { HubTurns } from '#support/core/mvcc/watch/turns.ts'
+import { keepLent, type LeaseId, type LentBytes, NO_LEASE } from '../../../base/index.ts'
+import { etcdserverpb, mvccpb } from '../../../proto/index.ts'
+import { MemoryBackend } from '#support/core/mvcc.ts'
+import type { StoredChange } from '../change.ts'
+import { WatchHub } from './hub.ts'
 
 /** Takes lent responses while it is `isWilling`. */
 class BorrowingSink extends TestSink {

@@ -5,13 +5,13 @@
 //
 // The head is the part of a response that precedes the event. It has the watch id, so it is written for each watcher.
 
-import { invariant, poison } from '../../../base/index.js'
-import type { StreamCall } from '../../../env/index.js'
-import { DirectWatchCodec, type etcdserverpb, putEventHead, eventHeadBytes } from '../../../proto/index.js'
-import { SharedEvent } from './event.js'
-import type { RetainedHistory } from './retained-history.js'
-import { SharedResponses } from './shared-responses.js'
-import type { Change } from './source.js'
+import { invariant, poison } from '../../../base/index.ts'
+import type { StreamCall } from '../../../env/index.ts'
+import { DirectWatchCodec, type etcdserverpb, putEventHead, eventHeadBytes } from '../../../proto/index.ts'
+import { SharedEvent } from './event.ts'
+import type { RetainedHistory } from './retained-history.ts'
+import { SharedResponses } from './shared-responses.ts'
+import type { Change } from './source.ts'
 
 /** See `StreamCall.trySendLent`. */
 export type LentResponseSink = Pick<StreamCall<unknown>, 'trySendLent'>

@@ -18,18 +18,18 @@
 // A watcher that starts in compacted history is cancelled only after the next tick, as in etcd. Some clients answer the
 // cancellation with the same request, and would otherwise spin in a tight loop.
 
-import { invariant } from '../../../base/index.js'
-import type { Steps, Scheduler, TaskQueue } from '../../../env/index.js'
-import { WatchOutputBacklog, type WatchMemory } from './backlog.js'
-import { CatchUp, type CatchUpHost, type CatchUpLimits } from './catch-up.js'
-import { StepCost, UNITS_PER_EVENT } from './cost.js'
-import type { WatchRecheck } from './create.js'
-import { LargeRevisions } from './large-revisions.js'
-import { type HoldCause, RetainedHistory } from './retained-history.js'
-import type { etcdserverpb } from '../../../proto/index.js'
-import type { WatchSource } from './source.js'
-import type { HubStream, StreamHost } from './stream.js'
-import { type Watcher, WatcherGroup, WatcherState } from './watcher.js'
+import { invariant } from '../../../base/index.ts'
+import type { Steps, Scheduler, TaskQueue } from '../../../env/index.ts'
+import { WatchOutputBacklog, type WatchMemory } from './backlog.ts'
+import { CatchUp, type CatchUpHost, type CatchUpLimits } from './catch-up.ts'
+import { StepCost, UNITS_PER_EVENT } from './cost.ts'
+import type { WatchRecheck } from './create.ts'
+import { LargeRevisions } from './large-revisions.ts'
+import { type HoldCause, RetainedHistory } from './retained-history.ts'
+import type { etcdserverpb } from '../../../proto/index.ts'
+import type { WatchSource } from './source.ts'
+import type { HubStream, StreamHost } from './stream.ts'
+import { type Watcher, WatcherGroup, WatcherState } from './watcher.ts'
 
 export interface RegistryOptions {
   /** Returns this member's response header with the given revision. The hub never modifies it. */

@@ -7,7 +7,7 @@
 //
 // Rejected: delaying every new watcher, as etcd does. That would slow every client that lists and then watches.
 
-import type { Watcher } from './watcher.js'
+import type { Watcher } from './watcher.ts'
 
 /**
  * Work beyond the allowance is charged to at most this many ticks. That bounds a watcher's wait while others keep

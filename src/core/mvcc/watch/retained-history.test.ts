@@ -1,7 +1,7 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { MemorySource } from '#support/core/mvcc/watch.js'
-import { type HistoryHold, HOLDS_MAX, RetainedHistory } from './retained-history.js'
+import { seededRandom } from '#support/base.ts'
+import { MemorySource } from '#support/core/mvcc/watch.ts'
+import { type HistoryHold, HOLDS_MAX, RetainedHistory } from './retained-history.ts'
 
 t.test('very many holders share few holds, none above its revision, and release the pin', async (t) => {
   const random = seededRandom()

@@ -2,8 +2,8 @@
 // revision. For each `HoldCause`, the lowest held revision is pinned in the store. If a compaction has waited too long
 // for that pin, the holds in its way expire.
 
-import type { ExpiryCause, PinHolder } from '../read/read-pins.js'
-import type { WatchSource } from './source.js'
+import type { ExpiryCause, PinHolder } from '../read/read-pins.ts'
+import type { WatchSource } from './source.ts'
 
 /**
  * Says who has delayed a watcher: this member (`hub`), or a slow `client`. A compaction waits for the first kind. For

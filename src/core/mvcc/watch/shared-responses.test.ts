@@ -1,8 +1,8 @@
 import t from 'tap'
-import { etcdserverpb } from '../../../proto/index.js'
-import { SharedResponses } from './shared-responses.js'
-import { headerFor } from '#support/core/mvcc/watch.js'
-import { type EventStream, Watcher } from './watcher.js'
+import { etcdserverpb } from '../../../proto/index.ts'
+import { SharedResponses } from './shared-responses.ts'
+import { headerFor } from '#support/core/mvcc/watch.ts'
+import { type EventStream, Watcher } from './watcher.ts'
 
 /** These tests do not use the stream or the range. */
 const stream = {} as EventStream

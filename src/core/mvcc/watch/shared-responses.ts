@@ -1,7 +1,7 @@
 // Responses shared between streams: watchers with the same id and events on different streams get the same response,
 // encoded once.
 
-import { type etcdserverpb, SharedWatchResponse } from '../../../proto/index.js'
+import { type etcdserverpb, SharedWatchResponse } from '../../../proto/index.ts'
 
 /**
  * Number of cache slots; a power of two. Each stream numbers its watchers from 0, so the low ids recur in many streams.

@@ -1,7 +1,7 @@
 // The interface between watch hub and store. The store implements it; the hub uses nothing else of it.
 
-import type { Key, LentBytes } from '../../../base/index.js'
-import type { PinHolder } from '../read/read-pins.js'
+import type { Key, LentBytes } from '../../../base/index.ts'
+import type { PinHolder } from '../read/read-pins.ts'
 
 /** One change of one key. Many watchers share the object and its bytes, so neither may be modified. */
 export interface Change {

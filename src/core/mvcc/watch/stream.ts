@@ -1,16 +1,16 @@
 // The server's side of one Watch call: creates and cancels its watchers, sends their responses, and tracks whether the
 // client keeps up.
 
-import { invariant } from '../../../base/index.js'
-import type { Caller, ServerCall, Steps } from '../../../env/index.js'
-import { type WatchMemoryWaiter, THROTTLED_RESPONSE_BYTES, type WatchMemory } from './backlog.js'
-import { UNITS_PER_EVENT } from './cost.js'
-import { CANCEL_REASON, validateWatchCreate, goErrorText, type WatchPermission, type WatchRecheck } from './create.js'
-import { emptyWatchResponseSize, splitEvents } from './fragments.js'
-import type { LentResponseSink, LiveEvent } from './live-event.js'
-import { type SharedWatchResponse, createdRevision, etcdserverpb } from '../../../proto/index.js'
-import type { WatchRegistryView } from './watch-registry-view.js'
-import { type EventStream, Watcher, WatcherState } from './watcher.js'
+import { invariant } from '../../../base/index.ts'
+import type { Caller, ServerCall, Steps } from '../../../env/index.ts'
+import { type WatchMemoryWaiter, THROTTLED_RESPONSE_BYTES, type WatchMemory } from './backlog.ts'
+import { UNITS_PER_EVENT } from './cost.ts'
+import { CANCEL_REASON, validateWatchCreate, goErrorText, type WatchPermission, type WatchRecheck } from './create.ts'
+import { emptyWatchResponseSize, splitEvents } from './fragments.ts'
+import type { LentResponseSink, LiveEvent } from './live-event.ts'
+import { type SharedWatchResponse, createdRevision, etcdserverpb } from '../../../proto/index.ts'
+import type { WatchRegistryView } from './watch-registry-view.ts'
+import { type EventStream, Watcher, WatcherState } from './watcher.ts'
 
 /** Receiver of a stream's responses. */
 export interface WatchSink extends LentResponseSink {

@@ -1,11 +1,11 @@
 // The interface through which streams, scans and the catch-up use the watcher registry (registry.ts) that owns them.
 
-import type { TaskQueue } from '../../../env/index.js'
-import type { etcdserverpb } from '../../../proto/index.js'
-import type { WatchOutputBacklog } from './backlog.js'
-import type { StepCost } from './cost.js'
-import type { RetainedHistory } from './retained-history.js'
-import type { Watcher } from './watcher.js'
+import type { TaskQueue } from '../../../env/index.ts'
+import type { etcdserverpb } from '../../../proto/index.ts'
+import type { WatchOutputBacklog } from './backlog.ts'
+import type { StepCost } from './cost.ts'
+import type { RetainedHistory } from './retained-history.ts'
+import type { Watcher } from './watcher.ts'
 
 export interface WatchRegistryView {
   /** Newest published revision. */

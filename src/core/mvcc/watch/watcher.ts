@@ -1,12 +1,12 @@
 // One watcher of a stream, and the index that finds the watchers of a key.
 
-import { type Key, TextMap } from '../../../base/index.js'
-import { type SharedWatchResponse, etcdserverpb } from '../../../proto/index.js'
-import { IntervalSets, type RangeEnd } from './interval-sets.js'
-import type { HistoryHold } from './retained-history.js'
-import type { LiveEvent } from './live-event.js'
-import { responseCacheSlot } from './shared-responses.js'
-import type { Change } from './source.js'
+import { type Key, TextMap } from '../../../base/index.ts'
+import { type SharedWatchResponse, etcdserverpb } from '../../../proto/index.ts'
+import { IntervalSets, type RangeEnd } from './interval-sets.ts'
+import type { HistoryHold } from './retained-history.ts'
+import type { LiveEvent } from './live-event.ts'
+import { responseCacheSlot } from './shared-responses.ts'
+import type { Change } from './source.ts'
 
 /** Says how a watcher gets its next event, and so which collection it is in. registry.ts lists the transitions. */
 export const WatcherState = {

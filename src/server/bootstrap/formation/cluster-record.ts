@@ -5,12 +5,12 @@
 // it acts on that. It then withdraws any agreement to bootstrap. The file gives no protection if the volume is
 // unmounted.
 
-import { hexId } from '../../../base/index.js'
-import type { FileSystem } from '../../../env/index.js'
-import { BOOTSTRAP_FILE, CLUSTER_FILE, writeTextAtomically } from '../../../storage/index.js'
-import { readReplacementRecord } from '../replacement-record.js'
-import { type BootstrapAgreement, clusterIdOf } from './decide.js'
-import { type ClusterRecord, decodeBootstrap, decodeClusterRecord, encodeClusterRecord } from './codec.js'
+import { hexId } from '../../../base/index.ts'
+import type { FileSystem } from '../../../env/index.ts'
+import { BOOTSTRAP_FILE, CLUSTER_FILE, writeTextAtomically } from '../../../storage/index.ts'
+import { readReplacementRecord } from '../replacement-record.ts'
+import { type BootstrapAgreement, clusterIdOf } from './decide.ts'
+import { type ClusterRecord, decodeBootstrap, decodeClusterRecord, encodeClusterRecord } from './codec.ts'
 
 /** Placeholder for the cluster ID if `cluster.json` is corrupt. Even a corrupt file shows that there was a cluster. */
 const UNKNOWN_CLUSTER = 'unknown'

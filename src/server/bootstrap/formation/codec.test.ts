@@ -1,13 +1,13 @@
 import t from 'tap'
-import { seededRandom, seedsToRun } from '#support/base.js'
-import type { ProbeResponse } from './decide.js'
+import { seededRandom, seedsToRun } from '#support/base.ts'
+import type { ProbeResponse } from './decide.ts'
 import {
   type ClusterRecord,
   decodeProbeResponse,
   decodeClusterRecord,
   encodeProbeResponse,
   encodeClusterRecord,
-} from './codec.js'
+} from './codec.ts'
 
 t.test('records and probe responses are read as written, and changed ones never throw', async (t) => {
   for (const seed of seedsToRun(100)) {

@@ -1,10 +1,10 @@
 // JSON of the endpoints `/quorate/place` and `/quorate/cluster`, and of `member/place.json` and `member/cluster.json`.
 // Other releases read it, so the keys and their order are fixed, also where the types use other names.
 
-import { areTexts, isHexId, isObject, isText, parseFields, recordOf } from '../../../base/index.js'
-import { type SurvivingLogExtent, asLogEnd, asSuccessor } from '../../../member/index.js'
-import type { ProbeResponse, BootstrapAgreement, AgreedMember, BootstrapPlan, FormationStage } from './decide.js'
-import type { TokenReport } from './tokens.js'
+import { areTexts, isHexId, isObject, isText, parseFields, recordOf } from '../../../base/index.ts'
+import { type SurvivingLogExtent, asLogEnd, asSuccessor } from '../../../member/index.ts'
+import type { ProbeResponse, BootstrapAgreement, AgreedMember, BootstrapPlan, FormationStage } from './decide.ts'
+import type { TokenReport } from './tokens.ts'
 
 /** A member's knowledge of its cluster beyond the replicated state. Ids are hex texts. */
 export interface ClusterRecord extends TokenReport {

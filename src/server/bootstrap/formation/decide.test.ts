@@ -1,5 +1,5 @@
 import t from 'tap'
-import { matches } from '#support/match.js'
+import { matches } from '#support/match.ts'
 import {
   type ProbeResponse,
   type FormationDecision,
@@ -9,8 +9,8 @@ import {
   ARCHIVE_UNREAD,
   clusterIdOf,
   decideFormation,
-} from './decide.js'
-import { type TokenReport, conflictingToken } from './tokens.js'
+} from './decide.ts'
+import { type TokenReport, conflictingToken } from './tokens.ts'
 
 const SLOTS = ['http://a', 'http://b', 'http://c']
 

@@ -19,10 +19,10 @@
 // has to respond before a bootstrap. Other listed peers may be absent, but not silent.
 
 import { createHash } from 'node:crypto'
-import { hexId } from '../../../base/index.js'
-import { type FirstStart, initialMembers as initialRecords, quorumOf } from '../../../member/index.js'
-import { computeClusterId } from '../../../proto/index.js'
-import { type TokenReport, conflictingToken, provenClusterToken, tokenMismatch } from './tokens.js'
+import { hexId } from '../../../base/index.ts'
+import { type FirstStart, initialMembers as initialRecords, quorumOf } from '../../../member/index.ts'
+import { computeClusterId } from '../../../proto/index.ts'
+import { type TokenReport, conflictingToken, provenClusterToken, tokenMismatch } from './tokens.ts'
 
 /** Identifies a slot, which is a member's address in the cluster: its peer URLs, sorted and joined by commas. */
 export type PeerUrlsKey = string

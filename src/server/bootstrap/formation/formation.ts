@@ -1,17 +1,17 @@
 // Cluster formation with --initial-cluster-state=auto or join: probes the other members, carries out what decide.ts
 // decides, and responds to their probes.
 
-import { errorText, hexId, untilAborted } from '../../../base/index.js'
-import type { ServerConfig } from '../../config/index.js'
-import { type EventHistory, retry, sleep, pause } from '../../../env/index.js'
-import { type HttpHandler, onlyGet, sendError, sendJson } from '../../../api/http/index.js'
-import type { FirstStart, Member, OpenedMemberLog } from '../../../member/index.js'
-import type { ServerEnvironment } from '../../environment.js'
-import { type ExistingCluster, type PeerHttpGet, fetchClusterWithId } from '../existing-cluster.js'
-import { type MembersFromDns, membersFromDns } from '../found-members.js'
-import { BOOTSTRAP_FILE, writeTextAtomically } from '../../../storage/index.js'
-import { probePeer } from './probe.js'
-import type { InitialRestore } from './initial-restore.js'
+import { errorText, hexId, untilAborted } from '../../../base/index.ts'
+import type { ServerConfig } from '../../config/index.ts'
+import { type EventHistory, retry, sleep, pause } from '../../../env/index.ts'
+import { type HttpHandler, onlyGet, sendError, sendJson } from '../../../api/http/index.ts'
+import type { FirstStart, Member, OpenedMemberLog } from '../../../member/index.ts'
+import type { ServerEnvironment } from '../../environment.ts'
+import { type ExistingCluster, type PeerHttpGet, fetchClusterWithId } from '../existing-cluster.ts'
+import { type MembersFromDns, membersFromDns } from '../found-members.ts'
+import { BOOTSTRAP_FILE, writeTextAtomically } from '../../../storage/index.ts'
+import { probePeer } from './probe.ts'
+import type { InitialRestore } from './initial-restore.ts'
 import {
   type ProbeResponse,
   type BootstrapAgreement,
@@ -23,11 +23,11 @@ import {
   clusterIdOf,
   decideFormation,
   firstStartFromBootstrap,
-} from './decide.js'
-import { readBootstrap } from './cluster-record.js'
-import type { KnownCluster } from './known-cluster.js'
-import { type PeerListing, PeerLister, peerUrlsKey } from './listing.js'
-import { encodeProbeResponse, encodeBootstrap } from './codec.js'
+} from './decide.ts'
+import { readBootstrap } from './cluster-record.ts'
+import type { KnownCluster } from './known-cluster.ts'
+import { type PeerListing, PeerLister, peerUrlsKey } from './listing.ts'
+import { encodeProbeResponse, encodeBootstrap } from './codec.ts'
 
 const TASK = 'bootstrap or join a cluster'
 const CLUSTER_LIMIT_MS = 2_000

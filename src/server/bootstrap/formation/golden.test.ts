@@ -1,7 +1,7 @@
 // Texts that earlier releases write to their data directories and send to each other. They must never change.
 import t from 'tap'
-import { decodeReplacementRecord, encodeReplacementRecord } from '../replacement-record.js'
-import { ARCHIVE_UNREAD, clusterIdOf } from './decide.js'
+import { decodeReplacementRecord, encodeReplacementRecord } from '../replacement-record.ts'
+import { ARCHIVE_UNREAD, clusterIdOf } from './decide.ts'
 import {
   decodeProbeResponse,
   decodeBootstrap,
@@ -9,7 +9,7 @@ import {
   encodeProbeResponse,
   encodeBootstrap,
   encodeClusterRecord,
-} from './codec.js'
+} from './codec.ts'
 
 const PLAN = '{"token":"t","founders":["http://a:1,http://a:2","http://b:1"],"expected":2,"from":""}'
 const BOOTSTRAP =

@@ -13,14 +13,14 @@
 //
 // A member with neither file records nothing: an operator may set the flags first, and delete the data afterwards.
 
-import { formatMs, errorText } from '../../../base/index.js'
-import { SERVER_VERSION, type ServerConfig } from '../../config/index.js'
-import { type BackendDirectories, type EventHistory, sleep } from '../../../env/index.js'
-import type { FirstStart } from '../../../member/index.js'
-import { FIRST_STATE_FILE, withSource, writeTextAtomically } from '../../../storage/index.js'
-import { restoreMember } from '../../import/index.js'
-import type { ServerEnvironment } from '../../environment.js'
-import { ARCHIVE_UNREAD } from './decide.js'
+import { formatMs, errorText } from '../../../base/index.ts'
+import { SERVER_VERSION, type ServerConfig } from '../../config/index.ts'
+import { type BackendDirectories, type EventHistory, sleep } from '../../../env/index.ts'
+import type { FirstStart } from '../../../member/index.ts'
+import { FIRST_STATE_FILE, withSource, writeTextAtomically } from '../../../storage/index.ts'
+import { restoreMember } from '../../import/index.ts'
+import type { ServerEnvironment } from '../../environment.ts'
+import { ARCHIVE_UNREAD } from './decide.ts'
 
 /** Pause between two checks of an archive that may still grow, and after a failed one. */
 const CHECK_EVERY_MS = 10_000

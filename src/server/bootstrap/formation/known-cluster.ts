@@ -7,25 +7,25 @@
 //
 // Members learn that a removal was automatic from the `context` of its ConfChange, which no state machine reads.
 
-import { type MemberId, SerialQueue, hexId } from '../../../base/index.js'
-import { type ServerConfig, urlTexts } from '../../config/index.js'
-import { type Timer, pause } from '../../../env/index.js'
-import { type HttpHandler, onlyGet, sendError, sendJson } from '../../../api/http/index.js'
-import type { LocalClusterRecords, Member, RemovalCause, OpenedMemberLog } from '../../../member/index.js'
-import { computeClusterId, computeMemberId } from '../../../proto/index.js'
-import type { ServerEnvironment } from '../../environment.js'
-import type { PeerHttpGet } from '../existing-cluster.js'
-import { findsClusterAutomatically } from '../plan.js'
-import { CLUSTER_PATH, fetchClusterRecord } from './probe.js'
+import { type MemberId, SerialQueue, hexId } from '../../../base/index.ts'
+import { type ServerConfig, urlTexts } from '../../config/index.ts'
+import { type Timer, pause } from '../../../env/index.ts'
+import { type HttpHandler, onlyGet, sendError, sendJson } from '../../../api/http/index.ts'
+import type { LocalClusterRecords, Member, RemovalCause, OpenedMemberLog } from '../../../member/index.ts'
+import { computeClusterId, computeMemberId } from '../../../proto/index.ts'
+import type { ServerEnvironment } from '../../environment.ts'
+import type { PeerHttpGet } from '../existing-cluster.ts'
+import { findsClusterAutomatically } from '../plan.ts'
+import { CLUSTER_PATH, fetchClusterRecord } from './probe.ts'
 import {
   bootstrapToken,
   forbidsBootstrap,
   readClusterRecord,
   readSeenCluster,
   writeClusterRecord,
-} from './cluster-record.js'
-import { type ClusterRecord, encodeClusterRecord } from './codec.js'
-import { type TokenReport, conflictingToken, tokenMismatch } from './tokens.js'
+} from './cluster-record.ts'
+import { type ClusterRecord, encodeClusterRecord } from './codec.ts'
+import { type TokenReport, conflictingToken, tokenMismatch } from './tokens.ts'
 
 /** Interval of asking the other members while the cluster's token, or the cause of a removal, is unknown. */
 const LEARN_EVERY_MS = 60_000

@@ -4,7 +4,7 @@
 // and no member bootstraps before the list is full. Later members register too, unlike in etcd. So a member that lost
 // its disk finds its cluster even after all initial members were replaced.
 
-import { errorText } from '../../../base/index.js'
+import { errorText } from '../../../base/index.ts'
 import {
   type ServerConfig,
   duplicateUrl,
@@ -12,13 +12,13 @@ import {
   parseCluster,
   quote,
   urlTexts,
-} from '../../config/index.js'
-import { silentLogger } from '../../../env/index.js'
-import type { DiscoveryView } from '../../discovery/index.js'
-import type { ServerEnvironment } from '../../environment.js'
-import { membersFromDns, openDiscovery } from '../found-members.js'
-import { retryingLookup } from '../new-member.js'
-import type { PeerUrlsKey } from './decide.js'
+} from '../../config/index.ts'
+import { silentLogger } from '../../../env/index.ts'
+import type { DiscoveryView } from '../../discovery/index.ts'
+import type { ServerEnvironment } from '../../environment.ts'
+import { membersFromDns, openDiscovery } from '../found-members.ts'
+import { retryingLookup } from '../new-member.ts'
+import type { PeerUrlsKey } from './decide.ts'
 
 /** Time for which a response or an error of the discovery service is cached. */
 const DISCOVERY_PAUSE_MS = 1_000

@@ -1,9 +1,9 @@
 // Probes a peer during automatic bootstrap: asks whether it is empty, is bootstrapping, or belongs to a cluster.
 
-import { errorCode, errorText, hexId } from '../../../base/index.js'
-import { type PeerHttpGet, fetchCluster } from '../existing-cluster.js'
-import type { ProbeResponse, PeerUrlsKey, ProbeResult } from './decide.js'
-import { type ClusterRecord, decodeProbeResponse, decodeClusterRecord } from './codec.js'
+import { errorCode, errorText, hexId } from '../../../base/index.ts'
+import { type PeerHttpGet, fetchCluster } from '../existing-cluster.ts'
+import type { ProbeResponse, PeerUrlsKey, ProbeResult } from './decide.ts'
+import { type ClusterRecord, decodeProbeResponse, decodeClusterRecord } from './codec.ts'
 
 export const PROBE_PATH = '/quorate/place'
 export const CLUSTER_PATH = '/quorate/cluster'

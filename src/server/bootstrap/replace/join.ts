@@ -1,8 +1,8 @@
 // Asks a running cluster to add this member, which has no data, in place of any old one (docs/internals/membership.md).
 // ../replacement-record.ts describes the stages.
 
-import { type MemberId, NO_MEMBER, hexId } from '../../../base/index.js'
-import { type ServerConfig, urlTexts } from '../../config/index.js'
+import { type MemberId, NO_MEMBER, hexId } from '../../../base/index.ts'
+import { type ServerConfig, urlTexts } from '../../config/index.ts'
 import {
   Code,
   type EventHistory,
@@ -11,13 +11,13 @@ import {
   type Random,
   type Status,
   sleep,
-} from '../../../env/index.js'
-import { readQueryStatus, joinWaitCode } from '../../../member/index.js'
-import { type MemberRecord, computeMemberId, errors, quoratepeer } from '../../../proto/index.js'
-import { isRemovalReport } from '../../../net/index.js'
-import { type ExistingCluster, fetchClusterWithId } from '../existing-cluster.js'
-import type { ReplacementRecord } from '../replacement-record.js'
-import { type AskPeer, MEMBER_LIST_TIMEOUT_MS, type ReplaceParts, otherPeerUrls } from './replace.js'
+} from '../../../env/index.ts'
+import { readQueryStatus, joinWaitCode } from '../../../member/index.ts'
+import { type MemberRecord, computeMemberId, errors, quoratepeer } from '../../../proto/index.ts'
+import { isRemovalReport } from '../../../net/index.ts'
+import { type ExistingCluster, fetchClusterWithId } from '../existing-cluster.ts'
+import type { ReplacementRecord } from '../replacement-record.ts'
+import { type AskPeer, MEMBER_LIST_TIMEOUT_MS, type ReplaceParts, otherPeerUrls } from './replace.ts'
 
 const PAUSE_MS = 1_000
 /** If no member responds for this long, the join is given up, since the cluster may be gone. */

@@ -1,7 +1,7 @@
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { memberId } from '../../../base/index.js'
-import { type DataLossEvidence, dataLossRisk } from './loss.js'
+import { matches } from '#support/match.ts'
+import { memberId } from '../../../base/index.ts'
+import { type DataLossEvidence, dataLossRisk } from './loss.ts'
 
 const [A, B, C] = [memberId(1n), memberId(2n), memberId(3n)]
 const end = (index: number, term: number, commit: number) => ({ index, term, commit })

@@ -1,8 +1,8 @@
 // Decides whether a removed member may set its data aside without an operator's consent (docs/internals/membership.md).
 // That needs proof that the cluster has all its committed entries: --force-new-cluster may have run on older data.
 
-import { type MemberId, hexId } from '../../../base/index.js'
-import { type SurvivingLogExtent, type LogEnd, hasAllAcknowledgedBy } from '../../../member/index.js'
+import { type MemberId, hexId } from '../../../base/index.ts'
+import { type SurvivingLogExtent, type LogEnd, hasAllAcknowledgedBy } from '../../../member/index.ts'
 
 export interface DataLossEvidence {
   /** End of the removed member's log; undefined if the log is corrupt. */

@@ -5,10 +5,10 @@
 // such a directory may be a mount point or a link, have a parent that belongs to root, or hold the operator's files.
 
 import { dirname } from 'node:path'
-import { errorCode } from '../../../base/index.js'
-import type { ServerConfig } from '../../config/index.js'
-import { type FileSystem, LOG_RESERVE_FILE, type Logger, STORE_DIRECTORIES } from '../../../env/index.js'
-import type { Directories } from '../../../host/index.js'
+import { errorCode } from '../../../base/index.ts'
+import type { ServerConfig } from '../../config/index.ts'
+import { type FileSystem, LOG_RESERVE_FILE, type Logger, STORE_DIRECTORIES } from '../../../env/index.ts'
+import type { Directories } from '../../../host/index.ts'
 import {
   SETTING_ASIDE_FILE,
   damagedDataDirs,
@@ -16,7 +16,7 @@ import {
   isOwnPath,
   listFiles,
   removeOwnFiles,
-} from '../../../storage/index.js'
+} from '../../../storage/index.ts'
 
 /**
  * Old data is kept only if the free space is this multiple of its size: the new data will be as large, and will grow.

@@ -1,12 +1,12 @@
 import t from 'tap'
-import { matches, rejects } from '#support/match.js'
-import type { ClusterId, MemberId } from '../../../base/index.js'
-import { type Clock, Code, PeerUnavailable } from '../../../env/index.js'
-import { queryStatus } from '../../../member/index.js'
-import { encodeMemberJson, errors, quoratepeer } from '../../../proto/index.js'
-import type { PeerHttpGet } from '../existing-cluster.js'
-import { decodeReplacementRecord, encodeReplacementRecord } from '../replacement-record.js'
-import { type AskPeer, NotReplaced, isRemoved, isReplaced, newReplacementRecord, replaceMember } from './replace.js'
+import { matches, rejects } from '#support/match.ts'
+import type { ClusterId, MemberId } from '../../../base/index.ts'
+import { type Clock, Code, PeerUnavailable } from '../../../env/index.ts'
+import { queryStatus } from '../../../member/index.ts'
+import { encodeMemberJson, errors, quoratepeer } from '../../../proto/index.ts'
+import type { PeerHttpGet } from '../existing-cluster.ts'
+import { decodeReplacementRecord, encodeReplacementRecord } from '../replacement-record.ts'
+import { type AskPeer, NotReplaced, isRemoved, isReplaced, newReplacementRecord, replaceMember } from './replace.ts'
 
 const MEMBERS = [1n, 2n, 3n].map((id) => ({
   id: id as MemberId,

@@ -1,7 +1,7 @@
 // Finds the cluster of a corrupt member and asks its leader to replace the member by a new one.
 
-import { type ClusterId, type MemberId, errorCode, hexId } from '../../../base/index.js'
-import { type ServerConfig, urlTexts } from '../../config/index.js'
+import { type ClusterId, type MemberId, errorCode, hexId } from '../../../base/index.ts'
+import { type ServerConfig, urlTexts } from '../../config/index.ts'
 import {
   type Clock,
   Code,
@@ -10,18 +10,18 @@ import {
   PeerUnavailable,
   type QueryMethod,
   sleep,
-} from '../../../env/index.js'
-import { type SurvivingLogExtent, quorumOf, readQueryStatus } from '../../../member/index.js'
-import { type MemberRecord, computeMemberId, errors, quoratepeer } from '../../../proto/index.js'
-import { salvageLogIdentity } from '../../../storage/index.js'
-import { isRemovalReport } from '../../../net/index.js'
-import { copiedDiskError, configuredCluster } from '../copied-disk.js'
-import { type PeerHttpGet, fetchCluster, fetchClusterWithId } from '../existing-cluster.js'
-import { readClusterRecord, recordedClusterId } from '../formation/cluster-record.js'
-import { fetchClusterRecord } from '../formation/probe.js'
-import type { WalInspection } from '../log-survey.js'
-import { dataLossError, dataLossRisk } from './loss.js'
-import type { RebuildReason, ReplacementRecord } from '../replacement-record.js'
+} from '../../../env/index.ts'
+import { type SurvivingLogExtent, quorumOf, readQueryStatus } from '../../../member/index.ts'
+import { type MemberRecord, computeMemberId, errors, quoratepeer } from '../../../proto/index.ts'
+import { salvageLogIdentity } from '../../../storage/index.ts'
+import { isRemovalReport } from '../../../net/index.ts'
+import { copiedDiskError, configuredCluster } from '../copied-disk.ts'
+import { type PeerHttpGet, fetchCluster, fetchClusterWithId } from '../existing-cluster.ts'
+import { readClusterRecord, recordedClusterId } from '../formation/cluster-record.ts'
+import { fetchClusterRecord } from '../formation/probe.ts'
+import type { WalInspection } from '../log-survey.ts'
+import { dataLossError, dataLossRisk } from './loss.ts'
+import type { RebuildReason, ReplacementRecord } from '../replacement-record.ts'
 
 /** Timeout of asking one address for the members. */
 export const MEMBER_LIST_TIMEOUT_MS = 2_000

@@ -2,21 +2,21 @@
 // (docs/internals/membership.md). ../replacement-record.ts describes the stages, and ../plan.ts chooses among the steps
 // of a start.
 
-import { MEMBER_CATCH_UP_TIMEOUT_MS } from '../../../api/progress/index.js'
-import { NO_MEMBER, hexId, untilAborted } from '../../../base/index.js'
-import { pause } from '../../../env/index.js'
-import type { ServerConfig } from '../../config/index.js'
-import { type Member, joinWaitCode } from '../../../member/index.js'
-import { errors } from '../../../proto/index.js'
-import type { ServerEnvironment } from '../../environment.js'
-import { copiedDiskError, configuredCluster } from '../copied-disk.js'
-import type { ExistingCluster } from '../existing-cluster.js'
-import type { WalInspection } from '../log-survey.js'
-import { type StepResults, wasReplacedRecently } from '../plan.js'
-import { eraseTicket } from '../witness.js'
-import { type JoinParts, joinCluster } from './join.js'
-import { setOldDataAside } from './old-data.js'
-import { type ReplacementRecord, readReplacementRecord, writeReplacementRecord } from '../replacement-record.js'
+import { MEMBER_CATCH_UP_TIMEOUT_MS } from '../../../api/progress/index.ts'
+import { NO_MEMBER, hexId, untilAborted } from '../../../base/index.ts'
+import { pause } from '../../../env/index.ts'
+import type { ServerConfig } from '../../config/index.ts'
+import { type Member, joinWaitCode } from '../../../member/index.ts'
+import { errors } from '../../../proto/index.ts'
+import type { ServerEnvironment } from '../../environment.ts'
+import { copiedDiskError, configuredCluster } from '../copied-disk.ts'
+import type { ExistingCluster } from '../existing-cluster.ts'
+import type { WalInspection } from '../log-survey.ts'
+import { type StepResults, wasReplacedRecently } from '../plan.ts'
+import { eraseTicket } from '../witness.ts'
+import { type JoinParts, joinCluster } from './join.ts'
+import { setOldDataAside } from './old-data.ts'
+import { type ReplacementRecord, readReplacementRecord, writeReplacementRecord } from '../replacement-record.ts'
 import {
   NotReplaced,
   isRemoved,
@@ -26,7 +26,7 @@ import {
   newReplacementRecord,
   checkDataLoss,
   replaceMember,
-} from './replace.js'
+} from './replace.ts'
 
 const PROMOTE_PAUSE_MS = 250
 const VOTE_PAUSE_MS = 1_000

@@ -1,7 +1,7 @@
 // The amount by which a restore must raise the revision of a cluster that was restored or forced before.
 
-import type { Archive } from '../../../backup/archive/index.js'
-import { REVISION_BUMP } from '../../../base/index.js'
+import type { Archive } from '../../../backup/archive/index.ts'
+import { REVISION_BUMP } from '../../../base/index.ts'
 
 /**
  * Returns the multiple of `REVISION_BUMP` that raises `revision` at least half a `REVISION_BUMP` above every revision

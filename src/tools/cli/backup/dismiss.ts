@@ -9,13 +9,13 @@ import {
   durationText,
   isDismissed,
   parseDismissal,
-} from '../../../api/status/index.js'
-import { etcdserverpb } from '../../../proto/index.js'
-import { CLUSTER_FLAGS, connectionFromFlags, openEndpoints, commandTimeoutMs } from '../common/connection.js'
-import { eventHistoryAt } from '../common/journal-page.js'
-import { errorLineOf } from '../common/members.js'
-import { chosenServers } from '../common/local-server-target.js'
-import { CommandFailed, type Subcommand, badArguments } from '../common/run.js'
+} from '../../../api/status/index.ts'
+import { etcdserverpb } from '../../../proto/index.ts'
+import { CLUSTER_FLAGS, connectionFromFlags, openEndpoints, commandTimeoutMs } from '../common/connection.ts'
+import { eventHistoryAt } from '../common/journal-page.ts'
+import { errorLineOf } from '../common/members.ts'
+import { chosenServers } from '../common/local-server-target.ts'
+import { CommandFailed, type Subcommand, badArguments } from '../common/run.ts'
 
 const { ClusterService, MemberListRequest } = etcdserverpb
 

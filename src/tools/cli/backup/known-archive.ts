@@ -5,12 +5,12 @@
 
 import { createHash } from 'node:crypto'
 import { join, resolve } from 'node:path'
-import { DirectoryStore } from '../../../backup/archive/index.js'
-import { EMPTY_BYTES } from '../../../base/index.js'
-import { type Logger, replaceFile } from '../../../env/index.js'
-import { nodeFileSystem } from '../../../host/index.js'
-import { isDirectory } from '../common/file-error.js'
-import { CommandFailed } from '../common/run.js'
+import { DirectoryStore } from '../../../backup/archive/index.ts'
+import { EMPTY_BYTES } from '../../../base/index.ts'
+import { type Logger, replaceFile } from '../../../env/index.ts'
+import { nodeFileSystem } from '../../../host/index.ts'
+import { isDirectory } from '../common/file-error.ts'
+import { CommandFailed } from '../common/run.ts'
 
 /** Returns undefined for a bucket, and for the state directory itself, which is always there. */
 function recordOf(location: string): string | undefined {

@@ -5,12 +5,12 @@ import {
   listTimelines,
   type ArchiverPause,
   type TimelineRange,
-} from '../../../backup/archive/index.js'
-import { humanBytes } from '../../../server/config/index.js'
-import { ENCRYPTION_KEYS_FLAG } from '../common/encryption-keys.js'
-import { checkFormat, type OutputField, FORMAT_FLAG, formatRows } from '../common/format.js'
-import { CommandFailed, type Subcommand, refuseArguments } from '../common/run.js'
-import { FROM_FLAG, openArchiveToRead } from './place.js'
+} from '../../../backup/archive/index.ts'
+import { humanBytes } from '../../../server/config/index.ts'
+import { ENCRYPTION_KEYS_FLAG } from '../common/encryption-keys.ts'
+import { checkFormat, type OutputField, FORMAT_FLAG, formatRows } from '../common/format.ts'
+import { CommandFailed, type Subcommand, refuseArguments } from '../common/run.ts'
+import { FROM_FLAG, openArchiveToRead } from './place.ts'
 
 /** Number of a span's latest pauses (times without an archiver) that the table shows. */
 const SHOWN_MAX = 2

@@ -10,16 +10,16 @@ import {
   openPointInTime,
   type RecoveryTarget,
   SealedStore,
-} from '../../../backup/archive/index.js'
-import { withBumpedRevision, asSnapshotStream, saveSnapshot } from '../../../backup/snapshot/index.js'
-import { REVISION_BUMP } from '../../../base/index.js'
-import type { Archives } from '../../../server/index.js'
-import { planSnapshotFile } from '../../../storage/index.js'
-import { readEncryptionKeys } from '../common/encryption-keys.js'
-import { fileError } from '../common/file-error.js'
-import { revisionBumpPastArchive } from './bump.js'
-import { openArchive, withoutSlash } from './place.js'
-import { warnOfCorruption } from './restore-warnings.js'
+} from '../../../backup/archive/index.ts'
+import { withBumpedRevision, asSnapshotStream, saveSnapshot } from '../../../backup/snapshot/index.ts'
+import { REVISION_BUMP } from '../../../base/index.ts'
+import type { Archives } from '../../../server/index.ts'
+import { planSnapshotFile } from '../../../storage/index.ts'
+import { readEncryptionKeys } from '../common/encryption-keys.ts'
+import { fileError } from '../common/file-error.ts'
+import { revisionBumpPastArchive } from './bump.ts'
+import { openArchive, withoutSlash } from './place.ts'
+import { warnOfCorruption } from './restore-warnings.ts'
 
 /** Most unrelated files that the error for a location without an archive lists. */
 const NAMED_MAX = 3

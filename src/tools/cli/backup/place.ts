@@ -3,16 +3,16 @@
 import { randomBytes } from 'node:crypto'
 import { access, constants } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { type ArchiveStore, DirectoryStore, SealedStore } from '../../../backup/archive/index.js'
-import type { S3Store } from '../../../backup/archive/s3/index.js'
-import { parseS3Url } from '../../../base/index.js'
-import type { Logger } from '../../../env/index.js'
-import { nodeFileSystem, systemClock } from '../../../host/index.js'
-import { encryptionKeysFromFlags } from '../common/encryption-keys.js'
-import { fileError, isDirectory } from '../common/file-error.js'
-import { type Flag, type FlagValues, textFlag } from '../common/flags.js'
-import { CommandFailed, badArguments } from '../common/run.js'
-import { refuseVanishedArchive } from './known-archive.js'
+import { type ArchiveStore, DirectoryStore, SealedStore } from '../../../backup/archive/index.ts'
+import type { S3Store } from '../../../backup/archive/s3/index.ts'
+import { parseS3Url } from '../../../base/index.ts'
+import type { Logger } from '../../../env/index.ts'
+import { nodeFileSystem, systemClock } from '../../../host/index.ts'
+import { encryptionKeysFromFlags } from '../common/encryption-keys.ts'
+import { fileError, isDirectory } from '../common/file-error.ts'
+import { type Flag, type FlagValues, textFlag } from '../common/flags.ts'
+import { CommandFailed, badArguments } from '../common/run.ts'
+import { refuseVanishedArchive } from './known-archive.ts'
 
 const HELP = 'directory of the archive, or s3://bucket/prefix (required)'
 export const FROM_FLAG: Flag = textFlag('from', '', HELP)
@@ -88,8 +88,8 @@ const openS3 = async (flag: string, url: string, writer: string | undefined, log
   const location = parseS3Url(url)
   if (location === undefined) throw badArguments(`--${flag}: ${url} is not of the form s3://bucket/prefix`)
   const [{ connectS3, S3Bucket, S3Store }, { s3Environment }] = await Promise.all([
-    import('../../../backup/archive/s3/index.js'),
-    import('../../../s3/index.js'),
+    import('../../../backup/archive/s3/index.ts'),
+    import('../../../s3/index.ts'),
   ])
   const fs = nodeFileSystem()
   const client = await connectS3({ ...s3Environment(), bucket: location.bucket })

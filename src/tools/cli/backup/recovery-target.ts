@@ -1,9 +1,9 @@
 // The point in time that `--to-revision` or `--to-time` names.
 
-import type { RecoveryTarget } from '../../../backup/archive/index.js'
-import { parsePointInTime } from '../../../base/index.js'
-import type { FlagValues } from '../common/flags.js'
-import { badArguments } from '../common/run.js'
+import type { RecoveryTarget } from '../../../backup/archive/index.ts'
+import { parsePointInTime } from '../../../base/index.ts'
+import type { FlagValues } from '../common/flags.ts'
+import { badArguments } from '../common/run.ts'
 
 /** @throws CommandFailed */
 export const parseRecoveryTarget = (flags: FlagValues): RecoveryTarget => {

@@ -1,6 +1,6 @@
 import t from 'tap'
-import type { OpenPointInTime } from '../../../backup/archive/index.js'
-import { restoreSummaryText } from './restore-summary.js'
+import type { OpenPointInTime } from '../../../backup/archive/index.ts'
+import { restoreSummaryText } from './restore-summary.ts'
 
 const START_MS = Date.UTC(2026, 0, 31)
 const MINUTE_MS = 60_000

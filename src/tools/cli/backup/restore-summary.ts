@@ -1,6 +1,6 @@
 // Summary of a restore, with everything that its user should know about the restored point in time.
 
-import { isoTime, type OpenPointInTime } from '../../../backup/archive/index.js'
+import { isoTime, type OpenPointInTime } from '../../../backup/archive/index.ts'
 
 /** Returns the text that is printed after a restore. */
 export const restoreSummaryText = (point: OpenPointInTime, destination: string): string => {

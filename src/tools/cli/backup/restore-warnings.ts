@@ -1,9 +1,9 @@
 // Warnings about a restore from an archive.
 
-import type { Archive, OpenPointInTime } from '../../../backup/archive/index.js'
-import { REVISION_BUMP } from '../../../base/index.js'
-import type { Logger } from '../../../env/index.js'
-import { revisionBumpPastArchive } from './bump.js'
+import type { Archive, OpenPointInTime } from '../../../backup/archive/index.ts'
+import { REVISION_BUMP } from '../../../base/index.ts'
+import type { Logger } from '../../../env/index.ts'
+import { revisionBumpPastArchive } from './bump.ts'
 
 export type WarningLogger = Pick<Logger, 'warn'>
 

@@ -6,27 +6,27 @@ import {
   openPointInTime,
   stoppableSource,
   type RecoveryTarget,
-} from '../../../backup/archive/index.js'
-import { nodeFileSystem, openLogger, systemClock } from '../../../host/index.js'
+} from '../../../backup/archive/index.ts'
+import { nodeFileSystem, openLogger, systemClock } from '../../../host/index.ts'
 import {
   withBumpedRevision,
   asSnapshotStream,
   checkRestoreDirectories,
   restoreState,
   type StoredState,
-} from '../../../backup/snapshot/index.js'
-import { planSnapshotFile } from '../../../storage/index.js'
-import { type FlagValues, revisionFlag, textFlag } from '../common/flags.js'
-import { fileError, isDirectory } from '../common/file-error.js'
-import { interruptible } from '../common/interruption.js'
-import { BUMP_FLAGS, NEW_MEMBER_FLAGS, type NewMember, newMemberOf, revisionBumpOf } from '../common/new-member.js'
-import { ProgressLine } from '../common/progress.js'
-import { CommandFailed, type Subcommand, badArguments, refuseArguments } from '../common/run.js'
-import { type SnapshotOutput, openSnapshotOutput } from '../common/snapshot-output.js'
-import { FROM_FLAG, openArchiveToRead } from './place.js'
-import { parseRecoveryTarget } from './recovery-target.js'
-import { restoreSummaryText } from './restore-summary.js'
-import { warnIfRevisionsReused, warnOfCorruption } from './restore-warnings.js'
+} from '../../../backup/snapshot/index.ts'
+import { planSnapshotFile } from '../../../storage/index.ts'
+import { type FlagValues, revisionFlag, textFlag } from '../common/flags.ts'
+import { fileError, isDirectory } from '../common/file-error.ts'
+import { interruptible } from '../common/interruption.ts'
+import { BUMP_FLAGS, NEW_MEMBER_FLAGS, type NewMember, newMemberOf, revisionBumpOf } from '../common/new-member.ts'
+import { ProgressLine } from '../common/progress.ts'
+import { CommandFailed, type Subcommand, badArguments, refuseArguments } from '../common/run.ts'
+import { type SnapshotOutput, openSnapshotOutput } from '../common/snapshot-output.ts'
+import { FROM_FLAG, openArchiveToRead } from './place.ts'
+import { parseRecoveryTarget } from './recovery-target.ts'
+import { restoreSummaryText } from './restore-summary.ts'
+import { warnIfRevisionsReused, warnOfCorruption } from './restore-warnings.ts'
 
 export const restore: Subcommand = {
   usage: '--from {archive} (--output {file} | --data-dir {output dir}) [--to-revision {n} | --to-time {time}] [flags]',

@@ -1,11 +1,11 @@
 import { randomBytes } from 'node:crypto'
 import { createServer, type Server } from 'node:http'
-import { Archiver } from '../../../backup/archive/index.js'
-import type { ClientTls, Endpoints } from '../../../client/index.js'
-import { type Logger, createEdge } from '../../../env/index.js'
-import { guardRequests } from '../../../net/index.js'
-import { splitHostPort } from '../../../server/config/index.js'
-import { watchKeyFile } from '../../../storage/encryption/index.js'
+import { Archiver } from '../../../backup/archive/index.ts'
+import type { ClientTls, Endpoints } from '../../../client/index.ts'
+import { type Logger, createEdge } from '../../../env/index.ts'
+import { guardRequests } from '../../../net/index.ts'
+import { splitHostPort } from '../../../server/config/index.ts'
+import { watchKeyFile } from '../../../storage/encryption/index.ts'
 import {
   EARLY_LOGGING,
   steerCollector,
@@ -17,15 +17,15 @@ import {
   openLogger,
   systemClock,
   withTcpProbes,
-} from '../../../host/index.js'
-import { metricsPage, refusingForeignPages, type HttpHandler } from '../../../api/http/index.js'
-import { MetricsRegistry } from '../../../telemetry/metrics/index.js'
-import { CONNECTION_FLAGS, connectionFromFlags, openEndpoints, tlsFromFlags } from '../common/connection.js'
-import { ENCRYPTION_KEYS_FLAG } from '../common/encryption-keys.js'
-import { type FlagValues, TIMER_MAX_MS, boolFlag, durationFlag, textFlag } from '../common/flags.js'
-import { CommandFailed, type Subcommand, badArguments, refuseArguments } from '../common/run.js'
-import { rememberArchive } from './known-archive.js'
-import { openArchiveToWrite, TO_FLAG } from './place.js'
+} from '../../../host/index.ts'
+import { metricsPage, refusingForeignPages, type HttpHandler } from '../../../api/http/index.ts'
+import { MetricsRegistry } from '../../../telemetry/metrics/index.ts'
+import { CONNECTION_FLAGS, connectionFromFlags, openEndpoints, tlsFromFlags } from '../common/connection.ts'
+import { ENCRYPTION_KEYS_FLAG } from '../common/encryption-keys.ts'
+import { type FlagValues, TIMER_MAX_MS, boolFlag, durationFlag, textFlag } from '../common/flags.ts'
+import { CommandFailed, type Subcommand, badArguments, refuseArguments } from '../common/run.ts'
+import { rememberArchive } from './known-archive.ts'
+import { openArchiveToWrite, TO_FLAG } from './place.ts'
 
 const KEYS_VARIABLE = 'QUORATE_ENCRYPTION_KEYS'
 

@@ -6,16 +6,16 @@ import {
   type ReplayOptions,
   type SealedStore,
   verifyArchive,
-} from '../../../backup/archive/index.js'
-import { steerCollector } from '../../../host/index.js'
-import { ENCRYPTION_KEYS_FLAG } from '../common/encryption-keys.js'
-import { findingJson, findingLine } from '../common/findings.js'
-import { boolFlag } from '../common/flags.js'
-import { JSON_FLAG, wantsJson } from '../common/format.js'
-import { ProgressLine } from '../common/progress.js'
-import { ReadProgress } from '../common/read-progress.js'
-import { CommandFailed, type Subcommand, refuseArguments } from '../common/run.js'
-import { FROM_FLAG, openArchiveToRead } from './place.js'
+} from '../../../backup/archive/index.ts'
+import { steerCollector } from '../../../host/index.ts'
+import { ENCRYPTION_KEYS_FLAG } from '../common/encryption-keys.ts'
+import { findingJson, findingLine } from '../common/findings.ts'
+import { boolFlag } from '../common/flags.ts'
+import { JSON_FLAG, wantsJson } from '../common/format.ts'
+import { ProgressLine } from '../common/progress.ts'
+import { ReadProgress } from '../common/read-progress.ts'
+import { CommandFailed, type Subcommand, refuseArguments } from '../common/run.ts'
+import { FROM_FLAG, openArchiveToRead } from './place.ts'
 
 export const verify: Subcommand = {
   usage: '--from {archive} [flags]',

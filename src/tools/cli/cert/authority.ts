@@ -1,13 +1,13 @@
 // Signs certificates with a CA, decides their keys and their validity, and verifies each before it hands it out.
 
 import { type KeyObject, type X509Certificate, createPublicKey, generateKeyPairSync, randomBytes } from 'node:crypto'
-import { isIp } from '../../../base/index.js'
-import { type CertificateProfile, issueCertificate } from '../../../net/index.js'
-import { TrustedCas, Usage, forbiddenHost } from '../../../trust/index.js'
-import { type FlagValues, uintFlag } from '../common/flags.js'
-import { CommandFailed, badArguments } from '../common/run.js'
-import { type CertKeyPair, chainOf, commonNameIn } from './directory.js'
-import { LOCAL_HOSTS, hostsOf } from './names.js'
+import { isIp } from '../../../base/index.ts'
+import { type CertificateProfile, issueCertificate } from '../../../net/index.ts'
+import { TrustedCas, Usage, forbiddenHost } from '../../../trust/index.ts'
+import { type FlagValues, uintFlag } from '../common/flags.ts'
+import { CommandFailed, badArguments } from '../common/run.ts'
+import { type CertKeyPair, chainOf, commonNameIn } from './directory.ts'
+import { LOCAL_HOSTS, hostsOf } from './names.ts'
 
 const DAY_MS = 24 * 60 * 60_000
 const CA_DAYS = 3650

@@ -1,7 +1,7 @@
 // Collects the output of a run, which is printed only once its files are written.
 
-import { validityText } from './authority.js'
-import type { CertKeyPair } from './directory.js'
+import { validityText } from './authority.ts'
+import type { CertKeyPair } from './directory.ts'
 
 export class CertCommandOutput {
   readonly #nowMs: number

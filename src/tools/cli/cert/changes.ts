@@ -5,12 +5,12 @@
 import { closeSync, existsSync, fchmodSync, fsyncSync, lstatSync, mkdirSync, openSync, readdirSync } from 'node:fs'
 import { renameSync, rmSync, rmdirSync, statSync, unlinkSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { errorCode } from '../../../base/index.js'
-import { nodeFileSystem } from '../../../host/index.js'
-import { fileError } from '../common/file-error.js'
-import { CommandFailed } from '../common/run.js'
-import { certificatesText } from './authority.js'
-import type { CertKeyPair } from './directory.js'
+import { errorCode } from '../../../base/index.ts'
+import { nodeFileSystem } from '../../../host/index.ts'
+import { fileError } from '../common/file-error.ts'
+import { CommandFailed } from '../common/run.ts'
+import { certificatesText } from './authority.ts'
+import type { CertKeyPair } from './directory.ts'
 
 type Action = 'create' | 'replace'
 

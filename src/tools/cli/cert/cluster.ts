@@ -11,12 +11,12 @@
 
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
-import { isIp, joinHostPort } from '../../../base/index.js'
-import { CommandFailed, badArguments } from '../common/run.js'
-import type { PendingFileChanges } from './changes.js'
-import { type CertOwner, readText } from './directory.js'
-import type { MemberArgument } from './names.js'
-import type { CertCommandOutput } from './cert-command-output.js'
+import { isIp, joinHostPort } from '../../../base/index.ts'
+import { CommandFailed, badArguments } from '../common/run.ts'
+import type { PendingFileChanges } from './changes.ts'
+import { type CertOwner, readText } from './directory.ts'
+import type { MemberArgument } from './names.ts'
+import type { CertCommandOutput } from './cert-command-output.ts'
 import {
   SETTINGS_FILE,
   MemberEnvFile,
@@ -26,7 +26,7 @@ import {
   settingsText,
   urlVariables,
   variablesText,
-} from './member-env-file.js'
+} from './member-env-file.ts'
 
 const TOKEN_FILE = 'cluster.env'
 const TOKEN = 'INITIAL_CLUSTER_TOKEN'

@@ -2,11 +2,11 @@
 // replaces no key.
 
 import { join } from 'node:path'
-import { boolFlag, textFlag } from '../common/flags.js'
-import { CommandFailed, type Subcommand, badArguments } from '../common/run.js'
-import { Authority, DAYS_FLAG, validityDaysOf } from './authority.js'
-import { PendingFileChanges } from './changes.js'
-import { ClusterEnvFiles } from './cluster.js'
+import { boolFlag, textFlag } from '../common/flags.ts'
+import { CommandFailed, type Subcommand, badArguments } from '../common/run.ts'
+import { Authority, DAYS_FLAG, validityDaysOf } from './authority.ts'
+import { PendingFileChanges } from './changes.ts'
+import { ClusterEnvFiles } from './cluster.ts'
 import {
   DIRECTORY_FLAG,
   type CertOwner,
@@ -14,11 +14,11 @@ import {
   commonNameIn,
   pkiPathOf,
   readPkiDirectory,
-} from './directory.js'
-import { CA, LOCAL_HOSTS, type MemberArgument, hostsOf, parseMember, parseName } from './names.js'
-import { CertCommandOutput } from './cert-command-output.js'
-import { PEER_COMMON_NAME, SETTINGS_FILE } from './member-env-file.js'
-import { memberCaBundle } from './trusted.js'
+} from './directory.ts'
+import { CA, LOCAL_HOSTS, type MemberArgument, hostsOf, parseMember, parseName } from './names.ts'
+import { CertCommandOutput } from './cert-command-output.ts'
+import { PEER_COMMON_NAME, SETTINGS_FILE } from './member-env-file.ts'
+import { memberCaBundle } from './trusted.ts'
 
 interface ClientArgument {
   readonly name: string

@@ -17,13 +17,13 @@ import {
   firstPrivateKeyBlock,
   pemFailureHint,
   readPem,
-} from '../../../base/index.js'
-import { readOperatorFileSync } from '../../../files/index.js'
-import { canIssue } from '../../../net/index.js'
-import { type FlagValues, textFlag } from '../common/flags.js'
-import { CommandFailed, badArguments } from '../common/run.js'
-import { CA } from './names.js'
-import { SETTINGS_FILE } from './member-env-file.js'
+} from '../../../base/index.ts'
+import { readOperatorFileSync } from '../../../files/index.ts'
+import { canIssue } from '../../../net/index.ts'
+import { type FlagValues, textFlag } from '../common/flags.ts'
+import { CommandFailed, badArguments } from '../common/run.ts'
+import { CA } from './names.ts'
+import { SETTINGS_FILE } from './member-env-file.ts'
 
 export const DIRECTORY_FLAG = textFlag('dir', 'pki', 'directory of the CA and the certificates')
 

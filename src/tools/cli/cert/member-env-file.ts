@@ -1,8 +1,8 @@
 // The settings of a member, as variables in the file that deploy/etcd.service reads. A shell can read it too.
 
-import { isIp, joinHostPort } from '../../../base/index.js'
-import { CommandFailed } from '../common/run.js'
-import type { MemberArgument } from './names.js'
+import { isIp, joinHostPort } from '../../../base/index.ts'
+import { CommandFailed } from '../common/run.ts'
+import type { MemberArgument } from './names.ts'
 
 export const SETTINGS_FILE = 'etcd.env'
 

@@ -1,10 +1,10 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { isIp } from '../../../base/index.js'
-import { parseCluster, parseUrlList } from '../../../server/config/index.js'
-import { CommandFailed } from '../common/run.js'
-import { parseMember, parseName } from './names.js'
-import { PEER_COMMON_NAME, MemberEnvFile, peerUrlOf, settingsText } from './member-env-file.js'
+import { seededRandom } from '#support/base.ts'
+import { isIp } from '../../../base/index.ts'
+import { parseCluster, parseUrlList } from '../../../server/config/index.ts'
+import { CommandFailed } from '../common/run.ts'
+import { parseMember, parseName } from './names.ts'
+import { PEER_COMMON_NAME, MemberEnvFile, peerUrlOf, settingsText } from './member-env-file.ts'
 
 t.test('a member has a name and canonical hosts', async (t) => {
   for (const [word, name, ...hosts] of [

@@ -2,8 +2,8 @@
 // settings, so only characters that need no quoting in any of these pass.
 
 import type { X509Certificate } from 'node:crypto'
-import { canonicalHost, isIp } from '../../../base/index.js'
-import { badArguments } from '../common/run.js'
+import { canonicalHost, isIp } from '../../../base/index.ts'
+import { badArguments } from '../common/run.ts'
 
 export interface MemberArgument {
   readonly name: string

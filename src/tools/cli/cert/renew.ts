@@ -1,14 +1,14 @@
 // `quorate cert renew`: replaces certificates by later ones with the same names.
 
 import { join } from 'node:path'
-import { boolFlag } from '../common/flags.js'
-import { CommandFailed, type Subcommand } from '../common/run.js'
-import { Authority, DAYS_FLAG, validityDaysOf, newKey } from './authority.js'
-import { PendingFileChanges } from './changes.js'
-import { DIRECTORY_FLAG, pkiPathOf, mustReadPkiDirectory } from './directory.js'
-import { CA } from './names.js'
-import { CertCommandOutput } from './cert-command-output.js'
-import { memberCaBundle } from './trusted.js'
+import { boolFlag } from '../common/flags.ts'
+import { CommandFailed, type Subcommand } from '../common/run.ts'
+import { Authority, DAYS_FLAG, validityDaysOf, newKey } from './authority.ts'
+import { PendingFileChanges } from './changes.ts'
+import { DIRECTORY_FLAG, pkiPathOf, mustReadPkiDirectory } from './directory.ts'
+import { CA } from './names.ts'
+import { CertCommandOutput } from './cert-command-output.ts'
+import { memberCaBundle } from './trusted.ts'
 
 export const renew: Subcommand = {
   usage: '[NAME]... [flags]',

@@ -11,9 +11,9 @@
 import type { X509Certificate } from 'node:crypto'
 import { existsSync, readdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { CommandFailed, type Subcommand, badArguments } from '../common/run.js'
-import { Authority, DAYS_FLAG, validityDaysOf, newKey } from './authority.js'
-import { PendingFileChanges } from './changes.js'
+import { CommandFailed, type Subcommand, badArguments } from '../common/run.ts'
+import { Authority, DAYS_FLAG, validityDaysOf, newKey } from './authority.ts'
+import { PendingFileChanges } from './changes.ts'
 import {
   DIRECTORY_FLAG,
   type PkiDirectory,
@@ -23,10 +23,10 @@ import {
   pkiPathOf,
   isSignedByCa,
   mustReadPkiDirectory,
-} from './directory.js'
-import { CA } from './names.js'
-import { CertCommandOutput } from './cert-command-output.js'
-import { caBundleAfterRotation, memberCaBundle } from './trusted.js'
+} from './directory.ts'
+import { CA } from './names.ts'
+import { CertCommandOutput } from './cert-command-output.ts'
+import { caBundleAfterRotation, memberCaBundle } from './trusted.ts'
 
 interface Run extends PkiDirectory {
   readonly path: string

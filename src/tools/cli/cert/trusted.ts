@@ -3,11 +3,11 @@
 
 import type { X509Certificate } from 'node:crypto'
 import { join } from 'node:path'
-import { readPem } from '../../../base/index.js'
-import { readOperatorFileSync } from '../../../files/index.js'
-import { type CertOwner, type CertKeyPair, chainOf } from './directory.js'
-import { CA } from './names.js'
-import type { CertCommandOutput } from './cert-command-output.js'
+import { readPem } from '../../../base/index.ts'
+import { readOperatorFileSync } from '../../../files/index.ts'
+import { type CertOwner, type CertKeyPair, chainOf } from './directory.ts'
+import { CA } from './names.ts'
+import type { CertCommandOutput } from './cert-command-output.ts'
 
 interface Run {
   readonly path: string

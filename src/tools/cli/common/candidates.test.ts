@@ -1,9 +1,9 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { completionMarkerFor } from './candidates.js'
-import { boolFlag, textFlag } from './flags.js'
-import { FORMAT_FLAG } from './format.js'
-import { type Subcommand, runGroup } from './run.js'
+import { seededRandom } from '#support/base.ts'
+import { completionMarkerFor } from './candidates.ts'
+import { boolFlag, textFlag } from './flags.ts'
+import { FORMAT_FLAG } from './format.ts'
+import { type Subcommand, runGroup } from './run.ts'
 
 let runs = 0
 const command = (summary: string, usage: string): Subcommand => ({

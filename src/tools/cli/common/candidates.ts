@@ -6,8 +6,8 @@
 // Each command completes its own flags. A completion request ("question") reaches it as a special first word, followed
 // by the typed words, the last of which is incomplete.
 
-import type { Flag } from './flags.js'
-import { splitCommand } from './split-command.js'
+import type { Flag } from './flags.ts'
+import { splitCommand } from './split-command.ts'
 
 type Candidate = readonly [word: string, description?: string]
 

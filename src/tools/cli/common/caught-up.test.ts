@@ -1,6 +1,6 @@
 import t from 'tap'
-import { MEMBER_CATCH_UP_TIMEOUT_MS } from '../../../api/progress/index.js'
-import { type CatchUpStatus, pollCatchUpStatus } from './caught-up.js'
+import { MEMBER_CATCH_UP_TIMEOUT_MS } from '../../../api/progress/index.ts'
+import { type CatchUpStatus, pollCatchUpStatus } from './caught-up.ts'
 
 /** An index as a function of the time. */
 type Course = (ms: number) => number

@@ -9,8 +9,8 @@ import {
   missingEntriesText,
   newestClusterIndex,
   findDiskStall,
-} from '../../../api/progress/index.js'
-import { sanitizeForTerminal } from './format.js'
+} from '../../../api/progress/index.ts'
+import { sanitizeForTerminal } from './format.ts'
 
 /** First pause between two polls. It doubles each time, since each request may cost a login. */
 const FIRST_PAUSE_MS = 50

@@ -1,9 +1,9 @@
 import t from 'tap'
-import { throws } from '#support/match.js'
-import { humanBytes } from '../../../server/config/index.js'
-import { CommandFailed, type Subcommand, runGroup, runSubcommand } from './run.js'
-import { type OutputField, formatRow } from './format.js'
-import { ProgressLine } from './progress.js'
+import { throws } from '#support/match.ts'
+import { humanBytes } from '../../../server/config/index.ts'
+import { CommandFailed, type Subcommand, runGroup, runSubcommand } from './run.ts'
+import { type OutputField, formatRow } from './format.ts'
+import { ProgressLine } from './progress.ts'
 
 t.test('prints sizes as etcd does', async (t) => {
   const cases: [number, string][] = [

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { alignedLines } from './columns.js'
+import { alignedLines } from './columns.ts'
 
 t.test('aligns by the columns that a terminal shows, not by code units', async (t) => {
   const rows = [

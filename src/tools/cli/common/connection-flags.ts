@@ -1,11 +1,11 @@
 // etcdctl's connection flags, and the TLS files that they name. Separate from connection.ts, so that `quorate health`
 // can use them without loading the gRPC client.
 
-import { errorText } from '../../../base/index.js'
-import type { ClientTls } from '../../../client/index.js'
-import { type Flag, type FlagValues, boolFlag, durationFlag, textFlag } from './flags.js'
-import { badArguments } from './run.js'
-import { type Warn, readCaBundle, readCertAndKey } from '../../../trust/index.js'
+import { errorText } from '../../../base/index.ts'
+import type { ClientTls } from '../../../client/index.ts'
+import { type Flag, type FlagValues, boolFlag, durationFlag, textFlag } from './flags.ts'
+import { badArguments } from './run.ts'
+import { type Warn, readCaBundle, readCertAndKey } from '../../../trust/index.ts'
 
 /** All connection flags except the endpoints and the keepalive interval. */
 export const CONNECTION_FLAGS: readonly Flag[] = [

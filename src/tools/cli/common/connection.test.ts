@@ -5,7 +5,7 @@ const urlOf = (name: string): string => JSON.stringify(new URL(name, import.meta
 
 /** Reads the flags in a process of its own, with `input` as its standard input. */
 const userOf = (user: string, input: string) => {
-  const program = `import { connectionFromFlags } from ${urlOf('connection.js')}
+  const program = `import { connectionFromFlags } from ${urlOf('connection.ts')}
     const flags = { text: (name) => (name === 'user' ? process.argv[1] : ''), isOn: () => true, durationMs: () => 0 }
     console.log(JSON.stringify((await connectionFromFlags(flags)).user))`
   const args = ['--input-type=module', '-e', program, user]

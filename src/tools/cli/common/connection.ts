@@ -1,18 +1,18 @@
 // Connects commands to a server by etcdctl's flags.
 
-import { errorText, isTlsDowngrade } from '../../../base/index.js'
+import { errorText, isTlsDowngrade } from '../../../base/index.ts'
 import {
   Endpoints,
   type EndpointsOptions,
   GrpcLink,
   type GrpcLinkOptions,
   createTargetResolver,
-} from '../../../client/index.js'
-import { stayAwake, systemClock, systemResolver } from '../../../host/index.js'
-import { CONNECTION_FLAGS, tlsFromFlags } from './connection-flags.js'
-import { type Flag, type FlagValues, durationFlag, textFlag } from './flags.js'
-import { StdinReader } from './stdin-reader.js'
-import { explainDialError } from './tls-mistakes.js'
+} from '../../../client/index.ts'
+import { stayAwake, systemClock, systemResolver } from '../../../host/index.ts'
+import { CONNECTION_FLAGS, tlsFromFlags } from './connection-flags.ts'
+import { type Flag, type FlagValues, durationFlag, textFlag } from './flags.ts'
+import { StdinReader } from './stdin-reader.ts'
+import { explainDialError } from './tls-mistakes.ts'
 
 export { CONNECTION_FLAGS, tlsFromFlags }
 

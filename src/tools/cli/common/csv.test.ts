@@ -1,6 +1,6 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { csvFields } from './csv.js'
+import { seededRandom } from '#support/base.ts'
+import { csvFields } from './csv.ts'
 
 t.test('reads the first record as Go does', async (t) => {
   for (const [text, fields] of [

@@ -1,8 +1,8 @@
 // The key file of commands that read or write encrypted data. The flag has the same name as the server's.
 
-import { type SecretKey, readKeyFile } from '../../../storage/encryption/index.js'
-import { nodeFileSystem } from '../../../host/index.js'
-import { type Flag, type FlagValues, textFlag } from './flags.js'
+import { type SecretKey, readKeyFile } from '../../../storage/encryption/index.ts'
+import { nodeFileSystem } from '../../../host/index.ts'
+import { type Flag, type FlagValues, textFlag } from './flags.ts'
 
 export const ENCRYPTION_KEYS_FLAG: Flag = textFlag(
   'quorate-encryption-keys',

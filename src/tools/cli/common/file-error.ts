@@ -2,7 +2,7 @@
 
 import { constants } from 'node:fs'
 import { access, stat } from 'node:fs/promises'
-import { CommandFailed } from './run.js'
+import { CommandFailed } from './run.ts'
 
 /** Matches Node.js errors such as `EROFS: read-only file system, open '/a/b'`. Those of open files have no path. */
 const SYSTEM_ERROR = /^E[A-Z0-9]+: ([^,]+), \w+(?: '([^']*)')?/

@@ -1,6 +1,6 @@
 // Prints the findings of `verify` and `backup verify`.
 
-import type { VerifyFinding } from '../../../backup/snapshot/index.js'
+import type { VerifyFinding } from '../../../backup/snapshot/index.ts'
 
 export const findingJson = ({ part, facts, problem }: VerifyFinding): object => ({
   part,

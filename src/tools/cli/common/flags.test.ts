@@ -1,7 +1,7 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { matches } from '#support/match.js'
-import { type Flag, flagHelp, type ParsedFlags, parseFlags, revisionFlag } from './flags.js'
+import { seededRandom } from '#support/base.ts'
+import { matches } from '#support/match.ts'
+import { type Flag, flagHelp, type ParsedFlags, parseFlags, revisionFlag } from './flags.ts'
 
 const KNOWN: Flag[] = [
   { name: 'data-dir', kind: 'string', value: '', help: 'where' },

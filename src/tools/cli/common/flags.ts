@@ -1,10 +1,10 @@
 // Parses flags of subcommands as etcdctl and etcdutl do: `--name value`, `--name=value`, `-w value`, mixed with
 // arguments, in any order.
 
-import { parseBoolean, parseDuration, parseInteger, quote, suggestionFor } from '../../../server/config/index.js'
-import { helpLines } from './columns.js'
-import { csvFields } from './csv.js'
-import { ETCDCTL_FLAGS } from './etcdctl.js'
+import { parseBoolean, parseDuration, parseInteger, quote, suggestionFor } from '../../../server/config/index.ts'
+import { helpLines } from './columns.ts'
+import { csvFields } from './csv.ts'
+import { ETCDCTL_FLAGS } from './etcdctl.ts'
 
 export interface Flag {
   readonly name: string

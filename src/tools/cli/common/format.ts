@@ -1,8 +1,8 @@
 // Prints results in the formats of etcd's tools: simple, json, table, fields.
 
-import { widthOf } from './columns.js'
-import { type Flag, type FlagValues, boolFlag, durationFlag } from './flags.js'
-import { CommandFailed, Exit } from './run.js'
+import { widthOf } from './columns.ts'
+import { type Flag, type FlagValues, boolFlag, durationFlag } from './flags.ts'
+import { CommandFailed, Exit } from './run.ts'
 
 /** One output value, with its name and representation in each output format. */
 export interface OutputField {

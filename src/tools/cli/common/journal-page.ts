@@ -1,12 +1,12 @@
 // Reads a member's /quorate/journal: its automatic actions, what it waits for, the state of its links, and its build.
 // Also reads the other pages that need no login: /health and /metrics.
 
-import { type ProblemsAndBackup, parseJournal } from '../../../api/status/index.js'
-import { type Build, isHexId, parseFields } from '../../../base/index.js'
-import type { ClientTls } from '../../../client/index.js'
-import type { CertificatesBody, EventHistoryBody, LinksBody } from '../../../server/index.js'
-import { getFromMember } from '../../../net/index.js'
-import { sanitizeForTerminal } from './format.js'
+import { type ProblemsAndBackup, parseJournal } from '../../../api/status/index.ts'
+import { type Build, isHexId, parseFields } from '../../../base/index.ts'
+import type { ClientTls } from '../../../client/index.ts'
+import type { CertificatesBody, EventHistoryBody, LinksBody } from '../../../server/index.ts'
+import { getFromMember } from '../../../net/index.ts'
+import { sanitizeForTerminal } from './format.ts'
 
 export type HistoryStep = EventHistoryBody['steps'][number]
 export type HistoryWait = EventHistoryBody['waits'][number]

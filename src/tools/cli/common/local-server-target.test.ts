@@ -2,12 +2,12 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { rootCertificates } from 'node:tls'
 import t from 'tap'
-import { encodePem, readPem } from '../../../base/index.js'
-import { HandClock } from '#support/env.js'
-import { temporaryDirectory } from '#support/host.js'
-import { CONNECTION_FLAGS } from './connection.js'
-import { parseFlags } from './flags.js'
-import { localServerTarget } from './local-server-target.js'
+import { encodePem, readPem } from '../../../base/index.ts'
+import { HandClock } from '#support/env.ts'
+import { temporaryDirectory } from '#support/host.ts'
+import { CONNECTION_FLAGS } from './connection.ts'
+import { parseFlags } from './flags.ts'
+import { localServerTarget } from './local-server-target.ts'
 
 const directory = temporaryDirectory(t)
 const certificate = (i: number): Buffer => Buffer.from(encodePem(readPem(Buffer.from(rootCertificates[i]!)).blocks))

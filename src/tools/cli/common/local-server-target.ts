@@ -1,11 +1,11 @@
 // Finds the local server from its ETCD_ environment variables, for commands that are given no endpoint.
 
-import type { Endpoints } from '../../../client/index.js'
-import { localServerCertAndKey, localServerUrl } from '../health.js'
-import { type CliConnectionOptions, connectionFromFlags, openEndpoints, commandTimeoutMs } from './connection.js'
-import type { FlagValues } from './flags.js'
-import { badArguments } from './run.js'
-import { readCaBundle } from '../../../trust/index.js'
+import type { Endpoints } from '../../../client/index.ts'
+import { localServerCertAndKey, localServerUrl } from '../health.ts'
+import { type CliConnectionOptions, connectionFromFlags, openEndpoints, commandTimeoutMs } from './connection.ts'
+import type { FlagValues } from './flags.ts'
+import { badArguments } from './run.ts'
+import { readCaBundle } from '../../../trust/index.ts'
 
 const LISTENERS = ['ETCD_LISTEN_CLIENT_URLS']
 const TLS_FLAGS = ['cacert', 'cert', 'insecure-skip-tls-verify']

@@ -4,9 +4,9 @@
 // container. Their peer URLs name the containers, so client URLs can be guessed from those. A guessed URL is used, and
 // gets a password, only after the server there has reported the member's ID.
 
-import { hexId } from '../../../base/index.js'
-import type { ClientTls } from '../../../client/index.js'
-import { type JournalResponse, eventHistoryAt } from './journal-page.js'
+import { hexId } from '../../../base/index.ts'
+import type { ClientTls } from '../../../client/index.ts'
+import { type JournalResponse, eventHistoryAt } from './journal-page.ts'
 
 const LOCAL = /^(?:localhost|127\.[\d.]+|\[::1?\]|0\.0\.0\.0)$/
 

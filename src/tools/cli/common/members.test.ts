@@ -2,12 +2,12 @@ import { once } from 'node:events'
 import { createServer as createHttp2Server } from 'node:http2'
 import { type AddressInfo, createServer } from 'node:net'
 import t from 'tap'
-import { FAR_MS } from '#support/env.js'
-import { lacks } from '#support/host/platform.js'
-import { matches } from '#support/match.js'
-import type { Endpoint } from '../../../client/index.js'
-import { systemClock } from '../../../host/index.js'
-import { WRONG_MEMBER_MESSAGE, callMemberAt, statusOf, statusOfMember } from './members.js'
+import { FAR_MS } from '#support/env.ts'
+import { lacks } from '#support/host/platform.ts'
+import { matches } from '#support/match.ts'
+import type { Endpoint } from '../../../client/index.ts'
+import { systemClock } from '../../../host/index.ts'
+import { WRONG_MEMBER_MESSAGE, callMemberAt, statusOf, statusOfMember } from './members.ts'
 
 const isWrong = async (urls: string, timeoutMs = FAR_MS): Promise<boolean | undefined> => {
   const response = await callMemberAt(

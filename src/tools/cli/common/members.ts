@@ -1,16 +1,16 @@
 // Requests to single members, for commands that inspect a whole cluster.
 
-import { errorText } from '../../../base/index.js'
+import { errorText } from '../../../base/index.ts'
 import {
   type ConnectFailure,
   type Endpoint,
   type Endpoints,
   EtcdError,
   connectFailuresOf,
-} from '../../../client/index.js'
-import { etcdserverpb, messageOf } from '../../../proto/index.js'
-import { type CliConnectionOptions, openEndpoints } from './connection.js'
-import { sanitizeForTerminal } from './format.js'
+} from '../../../client/index.ts'
+import { etcdserverpb, messageOf } from '../../../proto/index.ts'
+import { type CliConnectionOptions, openEndpoints } from './connection.ts'
+import { sanitizeForTerminal } from './format.ts'
 
 const { ClusterService, MaintenanceService, MemberListRequest, StatusRequest } = etcdserverpb
 

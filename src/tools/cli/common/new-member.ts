@@ -7,13 +7,13 @@ import {
   parseCluster,
   parseUrlList,
   urlTexts,
-} from '../../../server/config/index.js'
-import { REVISION_BUMP, REVISION_BUMP_MAX } from '../../../base/index.js'
-import { lookupHost } from '../../../host/index.js'
-import type { RestoreTarget } from '../../../backup/snapshot/index.js'
-import { ENCRYPTION_KEYS_FLAG, encryptionKeysFromFlags } from './encryption-keys.js'
-import { type Flag, type FlagValues, boolFlag, textFlag, uintFlag } from './flags.js'
-import { CommandFailed, badArguments } from './run.js'
+} from '../../../server/config/index.ts'
+import { REVISION_BUMP, REVISION_BUMP_MAX } from '../../../base/index.ts'
+import { lookupHost } from '../../../host/index.ts'
+import type { RestoreTarget } from '../../../backup/snapshot/index.ts'
+import { ENCRYPTION_KEYS_FLAG, encryptionKeysFromFlags } from './encryption-keys.ts'
+import { type Flag, type FlagValues, boolFlag, textFlag, uintFlag } from './flags.ts'
+import { CommandFailed, badArguments } from './run.ts'
 
 export const NEW_MEMBER_FLAGS: readonly Flag[] = [
   textFlag('name', 'default', 'name of the restored member'),

@@ -1,10 +1,10 @@
 // Standard output of commands that print keys and values.
 
 import { constants } from 'node:os'
-import { wasInvalidUtf8 } from '../../../host/index.js'
-import { endByBrokenPipe } from '../../launch/index.js'
-import { EMULATED_TOOL } from './program.js'
-import { Exit, type Subcommand, badArguments } from './run.js'
+import { wasInvalidUtf8 } from '../../../host/index.ts'
+import { endByBrokenPipe } from '../../launch/index.ts'
+import { EMULATED_TOOL } from './program.ts'
+import { Exit, type Subcommand, badArguments } from './run.ts'
 
 /** Writes to standard output, and waits for a slow reader. */
 export const print = (output: string | Uint8Array): Promise<void> =>

@@ -1,6 +1,6 @@
 // Shows progress in one line of a terminal; prints nothing elsewhere.
 
-import { EMULATED_TOOL } from './program.js'
+import { EMULATED_TOOL } from './program.ts'
 
 const PERIOD_MS = 200
 

@@ -1,9 +1,9 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { nodeFileSystem } from '../../../host/index.js'
-import { temporaryDirectory } from '#support/host.js'
-import { ReadProgress } from './read-progress.js'
+import { nodeFileSystem } from '../../../host/index.ts'
+import { temporaryDirectory } from '#support/host.ts'
+import { ReadProgress } from './read-progress.ts'
 
 t.test('counts the bytes of listed files once, whichever way they are read', async (t) => {
   const directory = temporaryDirectory(t)

@@ -1,7 +1,7 @@
 // Derives the progress of a verification from the bytes that it reads.
 
-import type { ArchiveSource } from '../../../backup/archive/index.js'
-import type { FileSystem } from '../../../env/index.js'
+import type { ArchiveSource } from '../../../backup/archive/index.ts'
+import type { FileSystem } from '../../../env/index.ts'
 
 export interface SizedFile {
   readonly name: string

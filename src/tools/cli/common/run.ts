@@ -1,20 +1,20 @@
 // Selects and runs subcommands, and determines the exit code.
 
-import { errorText, withoutSecrets } from '../../../base/index.js'
-import { exitAtOnce } from '../../../host/index.js'
+import { errorText, withoutSecrets } from '../../../base/index.ts'
+import { exitAtOnce } from '../../../host/index.ts'
 import {
   completeFlags,
   completeSubcommands,
   isCompletionRequest,
   sharedFlags,
   splitCompletionRequest,
-} from './candidates.js'
-import { helpLines } from './columns.js'
-import { ETCDCTL_FLAGS } from './etcdctl.js'
-import { type Flag, type FlagValues, flagHelp, parseFlags, wrongFlagText } from './flags.js'
-import { IS_ETCDCTL, EMULATED_TOOL, withProgramName } from './program.js'
-import { commandNamed, expandHelp, splitCommand } from './split-command.js'
-import { unknownCommand } from './unknown-command.js'
+} from './candidates.ts'
+import { helpLines } from './columns.ts'
+import { ETCDCTL_FLAGS } from './etcdctl.ts'
+import { type Flag, type FlagValues, flagHelp, parseFlags, wrongFlagText } from './flags.ts'
+import { IS_ETCDCTL, EMULATED_TOOL, withProgramName } from './program.ts'
+import { commandNamed, expandHelp, splitCommand } from './split-command.ts'
+import { unknownCommand } from './unknown-command.ts'
 
 /** Exit codes of etcd's tools. */
 export const Exit = {

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
-import { readOperatorFileSync } from '../../../files/index.js'
-import { type ConfigOutcome, loadConfig } from '../../../server/config/index.js'
-import { defaultHost, goArch, goOs, mountPoints } from '../../../host/index.js'
+import { readOperatorFileSync } from '../../../files/index.ts'
+import { type ConfigOutcome, loadConfig } from '../../../server/config/index.ts'
+import { defaultHost, goArch, goOs, mountPoints } from '../../../host/index.ts'
 
 /** Reads a server's configuration from its flags, the environment of this process, and the file that they name. */
 export const loadServerConfig = (args: readonly string[]): ConfigOutcome =>

@@ -1,7 +1,7 @@
-import { nodeFileSystem } from '../../../host/index.js'
-import { type ByteSource, fileSource } from '../../../storage/index.js'
-import { mustBeFile } from './file-error.js'
-import { ProgressLine } from './progress.js'
+import { nodeFileSystem } from '../../../host/index.ts'
+import { type ByteSource, fileSource } from '../../../storage/index.ts'
+import { mustBeFile } from './file-error.ts'
+import { ProgressLine } from './progress.ts'
 
 /** Opens a snapshot file for `read`, and shows the progress. `passes` is how often `read` goes through the file. */
 export async function readSnapshotFile<T>(

@@ -8,10 +8,10 @@ import { basename, dirname, isAbsolute } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { isatty } from 'node:tty'
 import { promisify } from 'node:util'
-import { type SnapshotPart, copySnapshot, outputSnapshot } from '../../../backup/snapshot/index.js'
-import { errorCode } from '../../../base/index.js'
-import { nodeFileSystem } from '../../../host/index.js'
-import { badArguments } from './run.js'
+import { type SnapshotPart, copySnapshot, outputSnapshot } from '../../../backup/snapshot/index.ts'
+import { errorCode } from '../../../base/index.ts'
+import { nodeFileSystem } from '../../../host/index.ts'
+import { badArguments } from './run.ts'
 
 const STDOUT = 1
 const DESCRIPTORS = /^\/(?:dev|proc\/\d+)\/fd$/

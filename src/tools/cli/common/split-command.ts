@@ -1,6 +1,6 @@
 // Finds the name of a subcommand among the words of a command line.
 
-import { ETCDCTL_SWITCHES } from './etcdctl.js'
+import { ETCDCTL_SWITCHES } from './etcdctl.ts'
 
 /** Flags without a value that may precede a subcommand, as in `endpoint --cluster health`. */
 const SWITCHES: ReadonlySet<string> = new Set([...ETCDCTL_SWITCHES, 'cluster'])

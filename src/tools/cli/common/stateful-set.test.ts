@@ -4,10 +4,10 @@ import type { RequestListener } from 'node:http'
 import { createServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import t, { type Test } from 'tap'
-import { FAR_MS } from '#support/env.js'
-import { matches } from '#support/match.js'
-import { CertificateLab } from '#support/net/tls/certificates.js'
-import { reasonToStayInCluster } from './stateful-set.js'
+import { FAR_MS } from '#support/env.ts'
+import { matches } from '#support/match.ts'
+import { CertificateLab } from '#support/net/tls/certificates.ts'
+import { reasonToStayInCluster } from './stateful-set.ts'
 
 /** Serves `answer` as the API of Kubernetes; the result asks as the pod `name` does. */
 const kubernetes = async (t: Test, answer: RequestListener) => {

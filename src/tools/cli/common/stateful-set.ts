@@ -1,10 +1,10 @@
 // Asks Kubernetes how many pods the StatefulSet of this pod is meant to have, with the pod's service account.
 
 import { isIPv6 } from 'node:net'
-import { errorText, decodeTextFile } from '../../../base/index.js'
-import { readOperatorFile } from '../../../files/index.js'
-import { httpGet } from '../../../net/http-client.js'
-import { readCaBundle } from '../../../trust/index.js'
+import { errorText, decodeTextFile } from '../../../base/index.ts'
+import { readOperatorFile } from '../../../files/index.ts'
+import { httpGet } from '../../../net/http-client.ts'
+import { readCaBundle } from '../../../trust/index.ts'
 
 /** Directory that Kubernetes mounts into each pod with a service account. */
 export const SERVICE_ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount'

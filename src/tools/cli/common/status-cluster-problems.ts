@@ -1,7 +1,7 @@
 // Problems that no single member sees: only `quorate status` hears all members, and knows its own endpoints. None of
 // them fails the command. Settings differ during every rolling change of them.
 
-import { type MemberProblem, memberProblem } from '../../../api/status/index.js'
+import { type MemberProblem, memberProblem } from '../../../api/status/index.ts'
 
 /** A setting is undefined if the member does not report it. */
 export interface MemberSettings {

@@ -3,8 +3,8 @@
 // One report describes a link in both directions. etcd members and older releases report nothing, so a link between two
 // of them is known only if one is the leader and the other has just served a linearizable read.
 
-import { type WitnessReport, isPairWithWitness, outlastsPartner } from '../../../api/status/index.js'
-import type { ReportedLink } from './journal-page.js'
+import { type WitnessReport, isPairWithWitness, outlastsPartner } from '../../../api/status/index.ts'
+import type { ReportedLink } from './journal-page.ts'
 
 export interface MemberConnectivity {
   /** Member ID in hex. */

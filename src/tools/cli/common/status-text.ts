@@ -11,13 +11,13 @@ import {
   durationText,
   versionText,
   witnessTexts,
-} from '../../../api/status/index.js'
-import type { Build } from '../../../base/index.js'
-import { formatLogTime } from '../../../host/index.js'
-import type { CertificateExpiryInfo, CertificatesBody } from '../../../server/index.js'
-import { alignedLines, widthOf } from './columns.js'
-import type { HistoryStep, HistoryWait } from './journal-page.js'
-import type { BrokenLink, LostQuorum, CanStopResult } from './status-links.js'
+} from '../../../api/status/index.ts'
+import type { Build } from '../../../base/index.ts'
+import { formatLogTime } from '../../../host/index.ts'
+import type { CertificateExpiryInfo, CertificatesBody } from '../../../server/index.ts'
+import { alignedLines, widthOf } from './columns.ts'
+import type { HistoryStep, HistoryWait } from './journal-page.ts'
+import type { BrokenLink, LostQuorum, CanStopResult } from './status-links.ts'
 
 /** State of a member, also as printed by `-w json`. Fields that the member does not report are left out. */
 export interface MemberState extends Partial<CanStopResult>, ProblemsAndBackup {

@@ -2,7 +2,7 @@
 
 import { existsSync } from 'node:fs'
 import { connect } from 'node:tls'
-import { memberAddress, parseEndpoint } from '../../../base/index.js'
+import { memberAddress, parseEndpoint } from '../../../base/index.ts'
 
 /** Usual paths of CA, certificate and key, to suggest: from `quorate cert create`, on a member, and under kubeadm. */
 const USUAL_FILES = [

@@ -4,10 +4,10 @@
 import { fstatSync, readSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { isatty } from 'node:tty'
-import { errorCode, errorText } from '../../../base/index.js'
-import { hideEcho, isDescriptorReady } from '../../../host/index.js'
-import { IS_ETCDCTL } from './program.js'
-import { CommandFailed, Exit } from './run.js'
+import { errorCode, errorText } from '../../../base/index.ts'
+import { hideEcho, isDescriptorReady } from '../../../host/index.ts'
+import { IS_ETCDCTL } from './program.ts'
+import { CommandFailed, Exit } from './run.ts'
 
 const STDIN = 0
 const [INTERRUPT, END_OF_TEXT, BACKSPACE, LINE_FEED, RETURN, ERASE_LINE, DELETE] = [3, 4, 8, 10, 13, 21, 127]

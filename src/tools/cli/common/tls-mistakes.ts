@@ -1,9 +1,9 @@
 // Turns the reason of a failed connection into one line that names the flag or the scheme that is missing, or the
 // certificate that has expired.
 
-import { parseEndpoint } from '../../../base/index.js'
-import type { ClientTls, ConnectFailure } from '../../../client/index.js'
-import { CertificateRefused, certificatesIn, certificateValidityProblem } from '../../../trust/index.js'
+import { parseEndpoint } from '../../../base/index.ts'
+import type { ClientTls, ConnectFailure } from '../../../client/index.ts'
+import { CertificateRefused, certificatesIn, certificateValidityProblem } from '../../../trust/index.ts'
 
 /** The other side has closed the connection, or sent bytes of another protocol, without a reason. */
 const CLOSED =

@@ -1,4 +1,4 @@
-import { suggestionFor } from '../../../server/config/index.js'
+import { suggestionFor } from '../../../server/config/index.ts'
 
 /** Returns the error for a word that names none of `commands`. `group` is their parent, such as `quorate snapshot`. */
 export const unknownCommand = (group: string, word: string, commands: readonly string[]): string => {

@@ -1,11 +1,11 @@
 // What `etcdctl` and `etcdutl` say about themselves: `version`, `options`, and the list of commands.
 
-import { SERVER_VERSION } from '../../../server/config/index.js'
-import type { Command } from '../command.js'
-import { FORMAT_FLAG, IGNORED_FLAGS } from '../common/format.js'
-import { EMULATED_TOOL } from '../common/program.js'
-import { type Subcommand, groupHelp, helpText, runSubcommand } from '../common/run.js'
-import { GLOBAL_FLAGS } from './global-flags.js'
+import { SERVER_VERSION } from '../../../server/config/index.ts'
+import type { Command } from '../command.ts'
+import { FORMAT_FLAG, IGNORED_FLAGS } from '../common/format.ts'
+import { EMULATED_TOOL } from '../common/program.ts'
+import { type Subcommand, groupHelp, helpText, runSubcommand } from '../common/run.ts'
+import { GLOBAL_FLAGS } from './global-flags.ts'
 
 /** A command that takes the tool's global flags, and prints `text`. */
 const telling = (summary: string, text: () => string): Subcommand => ({

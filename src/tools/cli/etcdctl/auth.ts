@@ -1,14 +1,14 @@
 // `auth`, `user` and `role`.
 
-import { EMPTY_BYTES, prefixEndBytes } from '../../../base/index.js'
-import { EtcdError, type TypedMethod } from '../../../client/index.js'
-import { authpb, etcdserverpb as pb, messageOf } from '../../../proto/index.js'
-import { type Flag, type FlagValues, boolFlag, textFlag } from '../common/flags.js'
-import { badArguments } from '../common/run.js'
-import { type CommandContext, defineCommandGroup } from './context.js'
-import type { HasResponseHeader } from './print/result.js'
-import { rangeText } from './print/simple.js'
-import { FROM_KEY_FLAG, PREFIX_FLAG } from './requests.js'
+import { EMPTY_BYTES, prefixEndBytes } from '../../../base/index.ts'
+import { EtcdError, type TypedMethod } from '../../../client/index.ts'
+import { authpb, etcdserverpb as pb, messageOf } from '../../../proto/index.ts'
+import { type Flag, type FlagValues, boolFlag, textFlag } from '../common/flags.ts'
+import { badArguments } from '../common/run.ts'
+import { type CommandContext, defineCommandGroup } from './context.ts'
+import type { HasResponseHeader } from './print/result.ts'
+import { rangeText } from './print/simple.ts'
+import { FROM_KEY_FLAG, PREFIX_FLAG } from './requests.ts'
 
 const { AuthService } = pb
 const { methods } = AuthService

@@ -1,7 +1,7 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import t from 'tap'
-import { rejects } from '#support/match.js'
-import { BoundedJobQueue } from './bounded-job-queue.js'
+import { rejects } from '#support/match.ts'
+import { BoundedJobQueue } from './bounded-job-queue.ts'
 
 t.test('the producer waits at the limit, and goes on as soon as there is room', async (t) => {
   const queue = new BoundedJobQueue(25)

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { RequestRateLimiter, PerfCheckStats } from './check-results.js'
+import { RequestRateLimiter, PerfCheckStats } from './check-results.ts'
 
 t.test('a minute has the requests of the rate, and a stall costs all but a burst', async (t) => {
   const countWith = (stallMs: number): number => {

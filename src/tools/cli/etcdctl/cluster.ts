@@ -1,14 +1,14 @@
 // `member`, `move-leader` and `downgrade`.
 
-import { type MemberId, hexId, quote } from '../../../base/index.js'
-import { etcdserverpb as pb } from '../../../proto/index.js'
-import { parseListenUrl } from '../../../server/config/index.js'
-import { type FlagValues, boolFlag, textFlag } from '../common/flags.js'
-import { CommandFailed, badArguments } from '../common/run.js'
-import { type CommandContext, type CommandDefinition, defineCommandGroup, requestOf, defineCommand } from './context.js'
-import { parseGoInt64 } from './go-text.js'
-import type { HasResponseHeader, Reply } from './print/result.js'
-import { CONSISTENCY_FLAG, isSerializable } from './requests.js'
+import { type MemberId, hexId, quote } from '../../../base/index.ts'
+import { etcdserverpb as pb } from '../../../proto/index.ts'
+import { parseListenUrl } from '../../../server/config/index.ts'
+import { type FlagValues, boolFlag, textFlag } from '../common/flags.ts'
+import { CommandFailed, badArguments } from '../common/run.ts'
+import { type CommandContext, type CommandDefinition, defineCommandGroup, requestOf, defineCommand } from './context.ts'
+import { parseGoInt64 } from './go-text.ts'
+import type { HasResponseHeader, Reply } from './print/result.ts'
+import { CONSISTENCY_FLAG, isSerializable } from './requests.ts'
 
 const { ClusterService, MaintenanceService, DowngradeAction } = pb
 const { methods } = ClusterService

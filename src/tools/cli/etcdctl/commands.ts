@@ -1,10 +1,10 @@
 // The commands that the bundle has as one script with a code cache, since scripts start them often.
 
-export { options, overview, version } from './about.js'
-export { auth, role, user } from './auth.js'
-export { downgrade, member, moveLeader } from './cluster.js'
-export { elect, lock } from './concurrency.js'
-export { compaction, del, get, put, txn } from './kv.js'
-export { lease } from './lease.js'
-export { alarm, defrag, endpoint } from './maintenance.js'
-export { watch } from './watch.js'
+export { options, overview, version } from './about.ts'
+export { auth, role, user } from './auth.ts'
+export { downgrade, member, moveLeader } from './cluster.ts'
+export { elect, lock } from './concurrency.ts'
+export { compaction, del, get, put, txn } from './kv.ts'
+export { lease } from './lease.ts'
+export { alarm, defrag, endpoint } from './maintenance.ts'
+export { watch } from './watch.ts'

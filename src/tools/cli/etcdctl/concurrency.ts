@@ -1,15 +1,15 @@
 // The commands `lock` and `elect`. They use the Node.js client's locks and elections, whose keys match etcdctl's.
 
-import { type LeaseId, errorText } from '../../../base/index.js'
-import { type ClientLease, type EtcdClient, LinkedClient, ServerChannel } from '../../../client/index.js'
-import { stayAwake } from '../../../host/index.js'
-import { etcdserverpb as pb, messageOf, mvccpb } from '../../../proto/index.js'
-import { linkTo, commandTimeoutMs } from '../common/connection.js'
-import { boolFlag, intFlag } from '../common/flags.js'
-import { CommandFailed, badArguments } from '../common/run.js'
-import { type CommandContext, defineCommand } from './context.js'
-import type { Reply } from './print/result.js'
-import { programRunner } from './run-program.js'
+import { type LeaseId, errorText } from '../../../base/index.ts'
+import { type ClientLease, type EtcdClient, LinkedClient, ServerChannel } from '../../../client/index.ts'
+import { stayAwake } from '../../../host/index.ts'
+import { etcdserverpb as pb, messageOf, mvccpb } from '../../../proto/index.ts'
+import { linkTo, commandTimeoutMs } from '../common/connection.ts'
+import { boolFlag, intFlag } from '../common/flags.ts'
+import { CommandFailed, badArguments } from '../common/run.ts'
+import { type CommandContext, defineCommand } from './context.ts'
+import type { Reply } from './print/result.ts'
+import { programRunner } from './run-program.ts'
 
 const { KVService } = pb
 

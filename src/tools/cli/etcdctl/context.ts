@@ -1,6 +1,6 @@
 // Code that all etcdctl commands share: global flags, calls, output and exit codes.
 
-import { EMPTY_BYTES } from '../../../base/index.js'
+import { EMPTY_BYTES } from '../../../base/index.ts'
 import {
   type Endpoints,
   EtcdError,
@@ -8,21 +8,21 @@ import {
   type ServiceName,
   connectFailuresOf,
   hasCode,
-} from '../../../client/index.js'
-import { keepIgnoredSignals } from '../../../host/index.js'
-import { etcdserverpb as pb } from '../../../proto/index.js'
-import type { Command } from '../command.js'
-import { withholdsCredentials, openEndpoints, commandTimeoutMs } from '../common/connection.js'
-import { type Flag, type FlagValues, TIMER_MAX_MS } from '../common/flags.js'
-import { StdinReader } from '../common/stdin-reader.js'
-import { errorLineOf } from '../common/members.js'
-import { print, withPipeHandling } from '../common/output.js'
-import type { ChosenServers } from '../common/local-server-target.js'
-import { IS_ETCDCTL } from '../common/program.js'
-import { CommandFailed, Exit, type Subcommand, badArguments, exitWith, runGroup, runSubcommand } from '../common/run.js'
-import { GLOBAL_FLAGS, WRITE_OUT_FLAG, serversFromFlags } from './global-flags.js'
-import { FORMATS, chunksOf, printerOf } from './print/index.js'
-import type { PrintOptions, PrinterOutput, Reply, PrintableResults } from './print/result.js'
+} from '../../../client/index.ts'
+import { keepIgnoredSignals } from '../../../host/index.ts'
+import { etcdserverpb as pb } from '../../../proto/index.ts'
+import type { Command } from '../command.ts'
+import { withholdsCredentials, openEndpoints, commandTimeoutMs } from '../common/connection.ts'
+import { type Flag, type FlagValues, TIMER_MAX_MS } from '../common/flags.ts'
+import { StdinReader } from '../common/stdin-reader.ts'
+import { errorLineOf } from '../common/members.ts'
+import { print, withPipeHandling } from '../common/output.ts'
+import type { ChosenServers } from '../common/local-server-target.ts'
+import { IS_ETCDCTL } from '../common/program.ts'
+import { CommandFailed, Exit, type Subcommand, badArguments, exitWith, runGroup, runSubcommand } from '../common/run.ts'
+import { GLOBAL_FLAGS, WRITE_OUT_FLAG, serversFromFlags } from './global-flags.ts'
+import { FORMATS, chunksOf, printerOf } from './print/index.ts'
+import type { PrintOptions, PrinterOutput, Reply, PrintableResults } from './print/result.ts'
 
 /** Declares one etcdctl command: its help, arguments, flags and implementation. */
 export interface CommandDefinition {

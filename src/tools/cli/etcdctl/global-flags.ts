@@ -1,21 +1,21 @@
 // The flags that all of etcdctl's commands take, and the members that they select.
 
-import { quote } from '../../../base/index.js'
-import type { Logger } from '../../../env/index.js'
-import { systemResolver } from '../../../host/index.js'
+import { quote } from '../../../base/index.ts'
+import type { Logger } from '../../../env/index.ts'
+import { systemResolver } from '../../../host/index.ts'
 import {
   CLUSTER_FLAGS,
   type CliConnectionOptions,
   connectionFromFlags,
   commandTimeoutMs,
-} from '../common/connection.js'
-import { csvFields } from '../common/csv.js'
-import { type Flag, type FlagValues, boolFlag, intFlag, textFlag } from '../common/flags.js'
-import { FORMAT_FLAG } from '../common/format.js'
-import type { StdinReader } from '../common/stdin-reader.js'
-import { type ChosenServers, chosenServers, givenServers } from '../common/local-server-target.js'
-import { IS_ETCDCTL } from '../common/program.js'
-import { CommandFailed, Exit, badArguments } from '../common/run.js'
+} from '../common/connection.ts'
+import { csvFields } from '../common/csv.ts'
+import { type Flag, type FlagValues, boolFlag, intFlag, textFlag } from '../common/flags.ts'
+import { FORMAT_FLAG } from '../common/format.ts'
+import type { StdinReader } from '../common/stdin-reader.ts'
+import { type ChosenServers, chosenServers, givenServers } from '../common/local-server-target.ts'
+import { IS_ETCDCTL } from '../common/program.ts'
+import { CommandFailed, Exit, badArguments } from '../common/run.ts'
 
 const DEFAULT_ENDPOINT = '127.0.0.1:2379'
 /** Default of `--max-request-bytes` in etcdctl. */
@@ -103,7 +103,7 @@ const askedFor = (found: readonly string[], { tls }: CliConnectionOptions, flags
 ]
 
 async function discovered(flags: FlagValues): Promise<string[]> {
-  const { discoverEndpoints, discoveryOf } = await import('../tcp-gateway/discover.js')
+  const { discoverEndpoints, discoveryOf } = await import('../tcp-gateway/discover.ts')
   const logger: Pick<Logger, 'info' | 'warn'> = {
     info: () => undefined,
     warn: (text, fields) => void process.stderr.write(`Warning: ${text} ${JSON.stringify(fields ?? {})}\n`),

@@ -1,8 +1,8 @@
 // Parses and prints strings and numbers in Go's syntax, as etcdctl does. In these strings, a byte that is not valid
 // UTF-8 is represented by a lone surrogate (see `decodeLosslessText`).
 
-import { quote } from '../../../base/index.js'
-import { decodeLosslessText } from '../../../proto/index.js'
+import { quote } from '../../../base/index.ts'
+import { decodeLosslessText } from '../../../proto/index.ts'
 
 const STRAY_BYTES = 0xdc00
 const SIMPLE_ESCAPES: Readonly<Record<string, string>> = {

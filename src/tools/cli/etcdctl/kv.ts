@@ -1,18 +1,18 @@
 // `get`, `put`, `del`, `txn` and `compaction`.
 
-import { decodeKeyValue, etcdserverpb as pb, decodeLosslessText } from '../../../proto/index.js'
-import { CLUSTER_FLAGS, commandTimeoutMs } from '../common/connection.js'
-import { type Flag, boolFlag } from '../common/flags.js'
-import { SECRETS_FLAG } from '../common/format.js'
-import { print } from '../common/output.js'
-import { IS_ETCDCTL } from '../common/program.js'
-import { CommandFailed, Exit, badArguments } from '../common/run.js'
-import { type CommandContext, deadlineIn, throwIfResourceExhausted, defineCommand } from './context.js'
-import { WRITE_OUT_FLAG } from './global-flags.js'
-import { clampToSafeInteger, parseGoInt64 } from './go-text.js'
-import { printerOf } from './print/index.js'
-import * as requests from './requests.js'
-import { parseComparison, parseRequest } from './txn-input.js'
+import { decodeKeyValue, etcdserverpb as pb, decodeLosslessText } from '../../../proto/index.ts'
+import { CLUSTER_FLAGS, commandTimeoutMs } from '../common/connection.ts'
+import { type Flag, boolFlag } from '../common/flags.ts'
+import { SECRETS_FLAG } from '../common/format.ts'
+import { print } from '../common/output.ts'
+import { IS_ETCDCTL } from '../common/program.ts'
+import { CommandFailed, Exit, badArguments } from '../common/run.ts'
+import { type CommandContext, deadlineIn, throwIfResourceExhausted, defineCommand } from './context.ts'
+import { WRITE_OUT_FLAG } from './global-flags.ts'
+import { clampToSafeInteger, parseGoInt64 } from './go-text.ts'
+import { printerOf } from './print/index.ts'
+import * as requests from './requests.ts'
+import { parseComparison, parseRequest } from './txn-input.ts'
 
 const { KVService } = pb
 const { methods } = KVService
@@ -74,8 +74,8 @@ async function printObjects(
   { kvs }: pb.RangeResponse,
 ): Promise<void> {
   const [{ yamlHead, yamlText }, { printableKey }] = await Promise.all([
-    import('../keys/values.js'),
-    import('../keys/text.js'),
+    import('../keys/values.ts'),
+    import('../keys/text.ts'),
   ])
   const isAlone = request.rangeEnd.length === 0 && !request.keysOnly
   for (const kv of kvs.map(decodeKeyValue)) {

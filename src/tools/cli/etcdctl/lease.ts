@@ -1,16 +1,16 @@
 // The `lease` commands of etcdctl.
 
-import type { LeaseId } from '../../../base/index.js'
-import { type Endpoints, EtcdError } from '../../../client/index.js'
-import { etcdserverpb as pb, messageOf } from '../../../proto/index.js'
-import { commandTimeoutMs } from '../common/connection.js'
-import { TIMER_MAX_MS, boolFlag } from '../common/flags.js'
-import { errorLineOf } from '../common/members.js'
-import { CommandFailed, Exit, badArguments } from '../common/run.js'
-import { type CommandContext, deadlineIn, defineCommandGroup } from './context.js'
-import { clampToSafeInteger, parseGoInt64 } from './go-text.js'
-import { leaseText } from './print/result.js'
-import { leaseIdOf } from './requests.js'
+import type { LeaseId } from '../../../base/index.ts'
+import { type Endpoints, EtcdError } from '../../../client/index.ts'
+import { etcdserverpb as pb, messageOf } from '../../../proto/index.ts'
+import { commandTimeoutMs } from '../common/connection.ts'
+import { TIMER_MAX_MS, boolFlag } from '../common/flags.ts'
+import { errorLineOf } from '../common/members.ts'
+import { CommandFailed, Exit, badArguments } from '../common/run.ts'
+import { type CommandContext, deadlineIn, defineCommandGroup } from './context.ts'
+import { clampToSafeInteger, parseGoInt64 } from './go-text.ts'
+import { leaseText } from './print/result.ts'
+import { leaseIdOf } from './requests.ts'
 
 const { LeaseService } = pb
 const { methods } = LeaseService

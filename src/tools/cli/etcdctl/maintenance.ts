@@ -1,14 +1,14 @@
 // `endpoint`, `defrag` and `alarm`.
 
-import { formatDuration } from '../../../base/index.js'
-import { type Endpoint, type TypedMethod, hasCode } from '../../../client/index.js'
-import { etcdserverpb as pb, messageOf } from '../../../proto/index.js'
-import { boolFlag, intFlag } from '../common/flags.js'
-import { errorLineOf } from '../common/members.js'
-import { CommandFailed } from '../common/run.js'
-import { type CommandContext, defineCommandGroup, requestOf, defineCommand } from './context.js'
-import { clampToSafeInteger } from './go-text.js'
-import { type EndpointResponse, type EndpointHealthRow, enumValueName } from './print/result.js'
+import { formatDuration } from '../../../base/index.ts'
+import { type Endpoint, type TypedMethod, hasCode } from '../../../client/index.ts'
+import { etcdserverpb as pb, messageOf } from '../../../proto/index.ts'
+import { boolFlag, intFlag } from '../common/flags.ts'
+import { errorLineOf } from '../common/members.ts'
+import { CommandFailed } from '../common/run.ts'
+import { type CommandContext, defineCommandGroup, requestOf, defineCommand } from './context.ts'
+import { clampToSafeInteger } from './go-text.ts'
+import { type EndpointResponse, type EndpointHealthRow, enumValueName } from './print/result.ts'
 
 const { KVService, MaintenanceService, AlarmAction, AlarmType } = pb
 const { methods } = MaintenanceService

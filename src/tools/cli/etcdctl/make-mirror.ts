@@ -4,7 +4,7 @@
 // writes each revision as a transaction. One write is in flight at a time, which keeps their order. A write whose outcome
 // is unknown ends the command, as in etcdctl: if it were repeated, the first one could still arrive after later changes.
 
-import { concatBytes } from '../../../base/index.js'
+import { concatBytes } from '../../../base/index.ts'
 import {
   type Endpoint,
   EtcdError,
@@ -15,7 +15,7 @@ import {
   etcdErrorMessage,
   hasCode,
   historyPositionOf,
-} from '../../../client/index.js'
+} from '../../../client/index.ts'
 import {
   encodeLosslessText,
   etcdserverpb as pb,
@@ -23,19 +23,19 @@ import {
   messageOf,
   modRevisionOf,
   valueOf,
-} from '../../../proto/index.js'
-import { type FlagValues, boolFlag, intFlag, parseFlags, textFlag, uintFlag } from '../common/flags.js'
-import { errorLineOf } from '../common/members.js'
-import { IS_ETCDCTL } from '../common/program.js'
-import { CommandFailed, Exit, badArguments } from '../common/run.js'
-import { exitOnSignalAsPid1 } from '../signals.js'
-import { RangePages } from '../keys/pages.js'
-import { BoundedJobQueue } from './bounded-job-queue.js'
-import { CommandContext, throwIfResourceExhausted, requestOf, defineCommand } from './context.js'
-import { GLOBAL_FLAGS } from './global-flags.js'
-import { clampToSafeInteger } from './go-text.js'
-import { eventsOf, eventTypeText } from './print/result.js'
-import { rangeOf } from './requests.js'
+} from '../../../proto/index.ts'
+import { type FlagValues, boolFlag, intFlag, parseFlags, textFlag, uintFlag } from '../common/flags.ts'
+import { errorLineOf } from '../common/members.ts'
+import { IS_ETCDCTL } from '../common/program.ts'
+import { CommandFailed, Exit, badArguments } from '../common/run.ts'
+import { exitOnSignalAsPid1 } from '../signals.ts'
+import { RangePages } from '../keys/pages.ts'
+import { BoundedJobQueue } from './bounded-job-queue.ts'
+import { CommandContext, throwIfResourceExhausted, requestOf, defineCommand } from './context.ts'
+import { GLOBAL_FLAGS } from './global-flags.ts'
+import { clampToSafeInteger } from './go-text.ts'
+import { eventsOf, eventTypeText } from './print/result.ts'
+import { rangeOf } from './requests.ts'
 
 const { KVService, WatchService } = pb
 type Event = ReturnType<typeof eventsOf>[number]

@@ -1,11 +1,11 @@
 // Flags and arguments of `get`, `put` and `del` as requests, for these commands and for the lines of `txn`.
 
-import { EMPTY_BYTES, type LeaseId, prefixEndBytes, quote } from '../../../base/index.js'
-import { encodeLosslessText, etcdserverpb as pb, messageOf } from '../../../proto/index.js'
-import { type Flag, type FlagValues, boolFlag, intFlag, textFlag } from '../common/flags.js'
-import { IS_ETCDCTL } from '../common/program.js'
-import { CommandFailed, Exit, badArguments } from '../common/run.js'
-import { clampToSafeInteger, parseGoInt64 } from './go-text.js'
+import { EMPTY_BYTES, type LeaseId, prefixEndBytes, quote } from '../../../base/index.ts'
+import { encodeLosslessText, etcdserverpb as pb, messageOf } from '../../../proto/index.ts'
+import { type Flag, type FlagValues, boolFlag, intFlag, textFlag } from '../common/flags.ts'
+import { IS_ETCDCTL } from '../common/program.ts'
+import { CommandFailed, Exit, badArguments } from '../common/run.ts'
+import { clampToSafeInteger, parseGoInt64 } from './go-text.ts'
 
 const ZERO = Uint8Array.of(0)
 export const PUT_USAGE = 'put command needs 1 argument and input from stdin or 2 arguments'

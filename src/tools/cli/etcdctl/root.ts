@@ -1,21 +1,21 @@
 // The program under the names `etcdctl` and `etcdutl`: it has their commands, and never starts a server.
 
-import type { Command } from '../command.js'
-import { completeSubcommands, isCompletionRequest, splitCompletionRequest } from '../common/candidates.js'
-import { withProgramName } from '../common/program.js'
-import { commandNamed, expandHelp, splitCommand } from '../common/split-command.js'
-import type * as Etcdutl from '../etcdutl.js'
-import type * as Commands from './commands.js'
+import type { Command } from '../command.ts'
+import { completeSubcommands, isCompletionRequest, splitCompletionRequest } from '../common/candidates.ts'
+import { withProgramName } from '../common/program.ts'
+import { commandNamed, expandHelp, splitCommand } from '../common/split-command.ts'
+import type * as Etcdutl from '../etcdutl.ts'
+import type * as Commands from './commands.ts'
 
 type Row = readonly [summary: string, load: () => Promise<Command>]
 type Table = Readonly<Record<string, Row>>
 
 const load = (name: Exclude<keyof typeof Commands, 'overview'>) => async (): Promise<Command> =>
-  (await import('./commands.js'))[name]
+  (await import('./commands.ts'))[name]
 
 const completion: Row = [
   'Print a script for the completion in a shell',
-  async () => (await import('../completion.js')).completion,
+  async () => (await import('../completion.ts')).completion,
 ]
 
 /**
@@ -25,7 +25,7 @@ const completion: Row = [
 export const ETCDCTL_COMMAND_TABLE: Table = {
   alarm: ['List and clear alarms', load('alarm')],
   auth: ['Turn authentication on and off', load('auth')],
-  check: ['Measure throughput, latency and memory', async () => (await import('./check.js')).check],
+  check: ['Measure throughput, latency and memory', async () => (await import('./check.ts')).check],
   compaction: ['Discard old history', load('compaction')],
   completion,
   defrag: ['Return unused space to the file system', load('defrag')],
@@ -38,14 +38,14 @@ export const ETCDCTL_COMMAND_TABLE: Table = {
   lock: ['Hold a lock', load('lock')],
   'make-mirror': [
     'Copy keys and their changes to another cluster',
-    async () => (await import('./make-mirror.js')).makeMirror,
+    async () => (await import('./make-mirror.ts')).makeMirror,
   ],
   member: ['List, add, change and remove members', load('member')],
   'move-leader': ['Make another member the leader', load('moveLeader')],
   options: ['List the flags that these commands share', load('options')],
   put: ['Write a key', load('put')],
   role: ['Manage roles and their permissions', load('role')],
-  snapshot: ['Save, check and restore snapshots', async () => (await import('../snapshot.js')).snapshot],
+  snapshot: ['Save, check and restore snapshots', async () => (await import('../snapshot.ts')).snapshot],
   txn: ['Run a transaction', load('txn')],
   user: ['Manage users', load('user')],
   watch: ['Print the changes of keys', load('watch')],
@@ -53,7 +53,7 @@ export const ETCDCTL_COMMAND_TABLE: Table = {
 
 const version: Row = ['Print the version of etcd that it matches', load('version')]
 
-const ofEtcdutl = (name: keyof typeof Etcdutl) => async (): Promise<Command> => (await import('../etcdutl.js'))[name]
+const ofEtcdutl = (name: keyof typeof Etcdutl) => async (): Promise<Command> => (await import('../etcdutl.ts'))[name]
 
 const TOOLS = {
   etcdctl: { ...ETCDCTL_COMMAND_TABLE, version },
@@ -75,13 +75,13 @@ export async function runTool(tool: keyof typeof TOOLS, args: readonly string[])
     return runTool(tool, [...args.slice(1), '--help'])
   const { name: word, rest } = splitCommand(args)
   if (word === undefined) {
-    const { overview } = await import('./commands.js')
+    const { overview } = await import('./commands.ts')
     return overview(tool, rowsOf(table), rest)
   }
   const name = commandNamed(word, [...Object.keys(table), 'help'])
   if (name === 'help') return runTool(tool, expandHelp(['help', ...args.slice(args.indexOf(word) + 1)]))
   if (name === undefined) {
-    const { unknownCommand } = await import('../common/unknown-command.js')
+    const { unknownCommand } = await import('../common/unknown-command.ts')
     process.stderr.write(unknownCommand(withProgramName('quorate'), word, Object.keys(table)))
     return 1
   }
@@ -96,8 +96,8 @@ async function complete(tool: keyof typeof TOOLS, words: readonly string[]): Pro
   const { name: word = '', rest } = splitCompletionRequest(words)
   const name = commandNamed(word, Object.keys(table))
   if (name !== undefined) return (await table[name]![1]())(rest)
-  const { FORMAT_FLAG, IGNORED_FLAGS } = await import('../common/format.js')
-  const flags = tool === 'etcdutl' ? [FORMAT_FLAG, ...IGNORED_FLAGS] : (await import('./global-flags.js')).GLOBAL_FLAGS
+  const { FORMAT_FLAG, IGNORED_FLAGS } = await import('../common/format.ts')
+  const flags = tool === 'etcdutl' ? [FORMAT_FLAG, ...IGNORED_FLAGS] : (await import('./global-flags.ts')).GLOBAL_FLAGS
   process.stdout.write(completeSubcommands(words, [...rowsOf(table), ['help', 'Print the help of a command']], flags))
   return 0
 }

@@ -1,8 +1,8 @@
 // Runs the program that `lock` or `watch` was given.
 
-import { quote } from '../../../base/index.js'
-import { inheritedDescriptors, inheritedEnvironment, runChildProgram } from '../../../host/index.js'
-import { CommandFailed } from '../common/run.js'
+import { quote } from '../../../base/index.ts'
+import { inheritedDescriptors, inheritedEnvironment, runChildProgram } from '../../../host/index.ts'
+import { CommandFailed } from '../common/run.ts'
 
 /** Exit code of etcdctl for a program that a signal has ended. */
 const SIGNALED = 255

@@ -1,10 +1,10 @@
 import t from 'tap'
-import { type SeededRandom, seededRandom } from '#support/base.js'
-import { matches, throws } from '#support/match.js'
-import { etcdserverpb as pb, decodeLosslessText } from '../../../proto/index.js'
-import { CommandFailed } from '../common/run.js'
-import { parseGoInt64, quoteBytes, splitQuotedWords } from './go-text.js'
-import { parseComparison, parseRequest } from './txn-input.js'
+import { type SeededRandom, seededRandom } from '#support/base.ts'
+import { matches, throws } from '#support/match.ts'
+import { etcdserverpb as pb, decodeLosslessText } from '../../../proto/index.ts'
+import { CommandFailed } from '../common/run.ts'
+import { parseGoInt64, quoteBytes, splitQuotedWords } from './go-text.ts'
+import { parseComparison, parseRequest } from './txn-input.ts'
 
 const PIECES = [
   ...['put', 'get', 'del', 'mod', 'val', 'lease', '--prefix', '--rev', '--lease=', '--limit=', '--', '-h', '-'],

@@ -6,12 +6,12 @@
 // Differs: etcdctl ignores the rest of a line, and so writes without a condition or request that follows `&&`. Here
 // only a comment may follow. After a lone key, etcdctl takes `#` for the value or the range's end, so that is refused.
 
-import { encodeLosslessText, etcdserverpb as pb, messageOf } from '../../../proto/index.js'
-import { type FlagValues, parseFlags } from '../common/flags.js'
-import { CommandFailed, Exit, badArguments } from '../common/run.js'
-import { commandNamed } from '../common/split-command.js'
-import { QUOTED_STRING_PATTERN, clampToSafeInteger, parseGoInt64, unquote, splitQuotedWords } from './go-text.js'
-import * as requests from './requests.js'
+import { encodeLosslessText, etcdserverpb as pb, messageOf } from '../../../proto/index.ts'
+import { type FlagValues, parseFlags } from '../common/flags.ts'
+import { CommandFailed, Exit, badArguments } from '../common/run.ts'
+import { commandNamed } from '../common/split-command.ts'
+import { QUOTED_STRING_PATTERN, clampToSafeInteger, parseGoInt64, unquote, splitQuotedWords } from './go-text.ts'
+import * as requests from './requests.ts'
 
 const { VERSION, CREATE, MOD, VALUE, LEASE } = pb.CompareTarget
 const { EQUAL, NOT_EQUAL, GREATER, LESS } = pb.CompareResult

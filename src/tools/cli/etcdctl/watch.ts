@@ -1,28 +1,28 @@
 // `watch`: prints the changes of a key or a range, and resumes after a lost connection.
 
-import { quote } from '../../../base/index.js'
-import { type Endpoint, EtcdError } from '../../../client/index.js'
+import { quote } from '../../../base/index.ts'
+import { type Endpoint, EtcdError } from '../../../client/index.ts'
 import {
   decodeKeyValue,
   etcdserverpb as pb,
   messageOf,
   modRevisionOf,
   decodeLosslessText,
-} from '../../../proto/index.js'
-import { type Flag, type FlagValues, boolFlag, intFlag, parseFlags } from '../common/flags.js'
-import { sanitizeForTerminal } from '../common/format.js'
-import { errorLineOf } from '../common/members.js'
-import { print } from '../common/output.js'
-import { IS_ETCDCTL } from '../common/program.js'
-import { CommandFailed, Exit, badArguments } from '../common/run.js'
-import { type CommandContext, throwIfResourceExhausted, defineCommand } from './context.js'
-import { clampToSafeInteger, quoteBytes, splitQuotedWords } from './go-text.js'
-import { KUBERNETES_OUTPUT_OPTIONS } from './kv.js'
-import { printerOf } from './print/index.js'
-import { eventsOf, eventTypeText } from './print/result.js'
-import { eventLines } from './print/simple.js'
-import { PREFIX_FLAG, rangeOf } from './requests.js'
-import { type ProgramRunner, programRunner } from './run-program.js'
+} from '../../../proto/index.ts'
+import { type Flag, type FlagValues, boolFlag, intFlag, parseFlags } from '../common/flags.ts'
+import { sanitizeForTerminal } from '../common/format.ts'
+import { errorLineOf } from '../common/members.ts'
+import { print } from '../common/output.ts'
+import { IS_ETCDCTL } from '../common/program.ts'
+import { CommandFailed, Exit, badArguments } from '../common/run.ts'
+import { type CommandContext, throwIfResourceExhausted, defineCommand } from './context.ts'
+import { clampToSafeInteger, quoteBytes, splitQuotedWords } from './go-text.ts'
+import { KUBERNETES_OUTPUT_OPTIONS } from './kv.ts'
+import { printerOf } from './print/index.ts'
+import { eventsOf, eventTypeText } from './print/result.ts'
+import { eventLines } from './print/simple.ts'
+import { PREFIX_FLAG, rangeOf } from './requests.ts'
+import { type ProgramRunner, programRunner } from './run-program.ts'
 
 const { WatchService } = pb
 const method = WatchService.methods.watch
@@ -217,7 +217,7 @@ class Watcher {
   }
 
   async #showToPeople(response: pb.WatchResponse): Promise<void> {
-    const { readableEvent } = await import('../keys/readable-event.js')
+    const { readableEvent } = await import('../keys/readable-event.ts')
     const { flags, format, printOptions } = this.#context
     const showsPrevious = this.#flags.isOn('prev-kv')
     const style = { isYaml: format === 'yaml', showsPrevious, showSecrets: flags.isOn('show-secrets') }

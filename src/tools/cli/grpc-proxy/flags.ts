@@ -1,7 +1,7 @@
 // The flags of `etcd grpc-proxy start`, and checks of their values.
 
-import { parseEndpoint } from '../../../client/index.js'
-import { CIPHER_SUITES, quote, splitHostPort } from '../../../server/config/index.js'
+import { parseEndpoint } from '../../../client/index.ts'
+import { CIPHER_SUITES, quote, splitHostPort } from '../../../server/config/index.ts'
 import {
   type Flag,
   type FlagValues,
@@ -10,7 +10,7 @@ import {
   durationFlag,
   textFlag,
   uintFlag,
-} from '../common/flags.js'
+} from '../common/flags.ts'
 
 export const FLAGS: readonly Flag[] = [
   textFlag('listen-addr', '127.0.0.1:23790', 'address to listen on'),

@@ -1,10 +1,10 @@
 // `etcd grpc-proxy start`: connects the proxy with its listeners and the members, and runs it until a signal ends it.
 
 import { hostname } from 'node:os'
-import { Invoker } from '../../../api/invoker/index.js'
-import { isTlsDowngrade } from '../../../base/index.js'
-import { quote } from '../../../server/config/index.js'
-import { type Logger, createEdge } from '../../../env/index.js'
+import { Invoker } from '../../../api/invoker/index.ts'
+import { isTlsDowngrade } from '../../../base/index.ts'
+import { quote } from '../../../server/config/index.ts'
+import { type Logger, createEdge } from '../../../env/index.ts'
 import {
   EARLY_LOGGING,
   steerCollector,
@@ -20,11 +20,11 @@ import {
   openLogger,
   systemClock as clock,
   systemResolver,
-} from '../../../host/index.js'
-import { type HttpHandler, refusingForeignPages } from '../../../api/http/index.js'
-import { GrpcMetrics, MetricsRegistry, addProcessMetrics } from '../../../telemetry/metrics/index.js'
-import { errors } from '../../../proto/index.js'
-import { GrpcProxy, PROXY_LIMITS, type ProxyOptions, Upstream } from '../../grpc-proxy/index.js'
+} from '../../../host/index.ts'
+import { type HttpHandler, refusingForeignPages } from '../../../api/http/index.ts'
+import { GrpcMetrics, MetricsRegistry, addProcessMetrics } from '../../../telemetry/metrics/index.ts'
+import { errors } from '../../../proto/index.ts'
+import { GrpcProxy, PROXY_LIMITS, type ProxyOptions, Upstream } from '../../grpc-proxy/index.ts'
 import {
   type GrpcServer,
   IdleConnections,
@@ -34,14 +34,14 @@ import {
   createGrpcServer,
   listenSpecOf,
   memberLinks,
-} from '../../../net/index.js'
-import type { FlagValues } from '../common/flags.js'
-import { CommandFailed, type Subcommand, runGroup } from '../common/run.js'
-import { discoverEndpoints, discoveryOf } from '../tcp-gateway/discover.js'
-import { FLAGS, flagProblem, hostAndPort, timerMsOf } from './flags.js'
-import { PING_TIMEOUT_MS, keepaliveOf, tunnelTo, urlOf } from './members.js'
-import { proxyHttpHandler } from './pages.js'
-import { listenTls, memberTls, selfCheckTls } from './tls.js'
+} from '../../../net/index.ts'
+import type { FlagValues } from '../common/flags.ts'
+import { CommandFailed, type Subcommand, runGroup } from '../common/run.ts'
+import { discoverEndpoints, discoveryOf } from '../tcp-gateway/discover.ts'
+import { FLAGS, flagProblem, hostAndPort, timerMsOf } from './flags.ts'
+import { PING_TIMEOUT_MS, keepaliveOf, tunnelTo, urlOf } from './members.ts'
+import { proxyHttpHandler } from './pages.ts'
+import { listenTls, memberTls, selfCheckTls } from './tls.ts'
 
 /** Time for calls in flight after a stop signal. */
 const GRACE_MS = 5000

@@ -1,9 +1,9 @@
 // How the proxy reaches an endpoint: its URL, TLS, keepalive pings, and the HTTP proxy of the environment.
 
-import { openTunnel, parseEndpoint, proxyFor } from '../../../client/index.js'
-import type { Keepalive, ProxyTunnel } from '../../../net/index.js'
-import type { FlagValues } from '../common/flags.js'
-import { timerMsOf } from './flags.js'
+import { openTunnel, parseEndpoint, proxyFor } from '../../../client/index.ts'
+import type { Keepalive, ProxyTunnel } from '../../../net/index.ts'
+import type { FlagValues } from '../common/flags.ts'
+import { timerMsOf } from './flags.ts'
 
 /** Shortest interval and default timeout of keepalive pings, as in Go's gRPC client. */
 const PING_MS_MIN = 10_000

@@ -10,13 +10,13 @@ import {
   sendError,
   sendSniffableText,
   failRequest,
-} from '../../../api/http/index.js'
-import { type MetricsRegistry } from '../../../telemetry/metrics/index.js'
-import { encodeLosslessText, errors, etcdserverpb } from '../../../proto/index.js'
-import type { Upstream } from '../../grpc-proxy/index.js'
-import { getFromMember, peerRequestOptions } from '../../../net/index.js'
-import { urlOf } from './members.js'
-import type { MemberTls } from './tls.js'
+} from '../../../api/http/index.ts'
+import { type MetricsRegistry } from '../../../telemetry/metrics/index.ts'
+import { encodeLosslessText, errors, etcdserverpb } from '../../../proto/index.ts'
+import type { Upstream } from '../../grpc-proxy/index.ts'
+import { getFromMember, peerRequestOptions } from '../../../net/index.ts'
+import { urlOf } from './members.ts'
+import type { MemberTls } from './tls.ts'
 
 export interface ProxyHttpParts {
   readonly upstream: Upstream

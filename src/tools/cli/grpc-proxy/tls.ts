@@ -3,8 +3,8 @@
 import { X509Certificate } from 'node:crypto'
 import { join } from 'node:path'
 import { DEFAULT_CIPHERS } from 'node:tls'
-import type { Logger } from '../../../env/index.js'
-import { systemClock } from '../../../host/index.js'
+import type { Logger } from '../../../env/index.ts'
+import { systemClock } from '../../../host/index.ts'
 import {
   type PeerDialTls,
   type TlsMaterial,
@@ -17,8 +17,8 @@ import {
   selfSignedPair,
   tlsFiles,
   withOpenConnections,
-} from '../../../net/index.js'
-import type { FlagValues } from '../common/flags.js'
+} from '../../../net/index.ts'
+import type { FlagValues } from '../common/flags.ts'
 
 /**
  * Returns the TLS settings of the listener for clients; undefined without TLS.

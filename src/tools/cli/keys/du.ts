@@ -1,17 +1,17 @@
 // `quorate du`: the space that prefixes and keys take, in a member, in etcd or in a snapshot file.
 
 import { setTimeout } from 'node:timers/promises'
-import { type Key, NO_LEASE, keyOf, prefixEndBytes } from '../../../base/index.js'
-import { etcdErrorMessage } from '../../../client/index.js'
-import { Usage, UsageReport } from '../../../core/mvcc/index.js'
-import { KeyValueView, errors, messageOf, quoratepb } from '../../../proto/index.js'
-import { type FlagValues, durationFlag, textFlag, uintFlag } from '../common/flags.js'
-import { wantsJson } from '../common/format.js'
-import { print } from '../common/output.js'
-import { ProgressLine } from '../common/progress.js'
-import { badArguments } from '../common/run.js'
-import { bytesText } from '../../../api/status/index.js'
-import { RangePages } from './pages.js'
+import { type Key, NO_LEASE, keyOf, prefixEndBytes } from '../../../base/index.ts'
+import { etcdErrorMessage } from '../../../client/index.ts'
+import { Usage, UsageReport } from '../../../core/mvcc/index.ts'
+import { KeyValueView, errors, messageOf, quoratepb } from '../../../proto/index.ts'
+import { type FlagValues, durationFlag, textFlag, uintFlag } from '../common/flags.ts'
+import { wantsJson } from '../common/format.ts'
+import { print } from '../common/output.ts'
+import { ProgressLine } from '../common/progress.ts'
+import { badArguments } from '../common/run.ts'
+import { bytesText } from '../../../api/status/index.ts'
+import { RangePages } from './pages.ts'
 import {
   ESCAPED_FLAG,
   InspectUnsupported,
@@ -19,8 +19,8 @@ import {
   intFlagInRange,
   keyArgument,
   keyCommand,
-} from './key-command-client.js'
-import { countText, printableKey, pluralText, tableText } from './text.js'
+} from './key-command-client.ts'
+import { countText, printableKey, pluralText, tableText } from './text.ts'
 
 const KEYS_SHOWN = 10
 
@@ -92,8 +92,8 @@ async function measure(
   const prefix = keyOf(request.prefix)
   const report = new UsageReport(prefix, request.depth, request.limit)
   if (flags.isGiven('snapshot')) {
-    const { snapshotUsage } = await import('../../../backup/snapshot/index.js')
-    const { readSnapshotFile } = await import('../common/snapshot-file.js')
+    const { snapshotUsage } = await import('../../../backup/snapshot/index.ts')
+    const { readSnapshotFile } = await import('../common/snapshot-file.ts')
     const read = readSnapshotFile(flags.text('snapshot'), 2, (file) => snapshotUsage(file, prefix, report))
     return ['snapshot', await read]
   }

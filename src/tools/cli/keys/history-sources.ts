@@ -1,10 +1,10 @@
 // The places from which `quorate history` takes changes: a member's key index, or a snapshot file.
 
-import type { SnapshotChange } from '../../../backup/snapshot/index.js'
-import { type Key, TextMap, bytesOfKey, compareBytes, copyBytes } from '../../../base/index.js'
-import { decodeKeyValue, messageOf, type mvccpb, quoratepb } from '../../../proto/index.js'
-import type { ByteSource } from '../../../storage/index.js'
-import type { KeyCommandClient } from './key-command-client.js'
+import type { SnapshotChange } from '../../../backup/snapshot/index.ts'
+import { type Key, TextMap, bytesOfKey, compareBytes, copyBytes } from '../../../base/index.ts'
+import { decodeKeyValue, messageOf, type mvccpb, quoratepb } from '../../../proto/index.ts'
+import type { ByteSource } from '../../../storage/index.ts'
+import type { KeyCommandClient } from './key-command-client.ts'
 
 const { methods } = quoratepb.InspectService
 const PAGE_KEYS = 1000
@@ -123,7 +123,7 @@ export async function memberHistory(client: KeyCommandClient, query: HistoryQuer
 
 /** Finds the changes in a snapshot file. Their values can be read only while `file` is open. */
 export async function fileHistory(file: ByteSource, query: HistoryQuery): Promise<History> {
-  const { snapshotHistory } = await import('../../../backup/snapshot/index.js')
+  const { snapshotHistory } = await import('../../../backup/snapshot/index.ts')
   const newest = new Newest<HistoryChange>(query.limit + 1)
   const last = new TextMap<Key, SnapshotChange>()
   const { compactRevision } = await snapshotHistory(file, query, (change) => {

@@ -1,18 +1,18 @@
 // `quorate history`: the stored revisions of a key or a prefix, newest first, each with its change and its author.
 
-import { NO_LEASE, errorText, keyOf } from '../../../base/index.js'
-import { hexLease, type mvccpb } from '../../../proto/index.js'
-import { type AuditLine, matchesAuditQuery, readLogs } from '../../../telemetry/audit/index.js'
-import { fileError } from '../common/file-error.js'
-import { type FlagValues, boolFlag, textFlag, uintFlag } from '../common/flags.js'
-import { SECRETS_FLAG, sanitizeForTerminal, wantsJson } from '../common/format.js'
-import { print } from '../common/output.js'
-import { CommandFailed, badArguments } from '../common/run.js'
-import { bytesText } from '../../../api/status/index.js'
-import { type HistoryChange, type History, type HistoryQuery, fileHistory, memberHistory } from './history-sources.js'
-import { ESCAPED_FLAG, KeyCommandClient, intFlagInRange, keyArgument, keyCommand } from './key-command-client.js'
-import { printableKey } from './text.js'
-import { valueDiffLines, fieldManagerOf } from './values.js'
+import { NO_LEASE, errorText, keyOf } from '../../../base/index.ts'
+import { hexLease, type mvccpb } from '../../../proto/index.ts'
+import { type AuditLine, matchesAuditQuery, readLogs } from '../../../telemetry/audit/index.ts'
+import { fileError } from '../common/file-error.ts'
+import { type FlagValues, boolFlag, textFlag, uintFlag } from '../common/flags.ts'
+import { SECRETS_FLAG, sanitizeForTerminal, wantsJson } from '../common/format.ts'
+import { print } from '../common/output.ts'
+import { CommandFailed, badArguments } from '../common/run.ts'
+import { bytesText } from '../../../api/status/index.ts'
+import { type HistoryChange, type History, type HistoryQuery, fileHistory, memberHistory } from './history-sources.ts'
+import { ESCAPED_FLAG, KeyCommandClient, intFlagInRange, keyArgument, keyCommand } from './key-command-client.ts'
+import { printableKey } from './text.ts'
+import { valueDiffLines, fieldManagerOf } from './values.ts'
 
 const AUDIT_VARIABLE = 'ETCD_QUORATE_AUDIT_OUTPUT'
 const AUTHOR_FIELDS = ['time', 'call', 'user', 'certificate', 'address', 'agent', 'origin']
@@ -59,7 +59,7 @@ With etcd, it works only with --snapshot.`,
       for await (const text of historyTexts(flags, query, found, isJson)) await print(text)
     }
     if (!flags.isGiven('snapshot')) return show(await memberHistory(await KeyCommandClient.open(flags), query))
-    const { readSnapshotFile } = await import('../common/snapshot-file.js')
+    const { readSnapshotFile } = await import('../common/snapshot-file.ts')
     await readSnapshotFile(flags.text('snapshot'), 2, async (file, endProgress) => {
       const found = await fileHistory(file, query)
       endProgress()

@@ -1,16 +1,16 @@
 // Code that `du`, `history`, `top` and `undelete` share: flags, arguments, calls, and errors.
 
-import { bytesOfKey, quote, unescapeKey } from '../../../base/index.js'
-import { type Endpoints, EtcdError, type TypedMethod, type ServiceName, hasCode } from '../../../client/index.js'
-import { etcdserverpb, messageOf, quoratepb } from '../../../proto/index.js'
-import type { Command } from '../command.js'
-import { CLUSTER_FLAGS } from '../common/connection.js'
-import { type FlagValues, boolFlag } from '../common/flags.js'
-import { JSON_FLAG } from '../common/format.js'
-import { errorLineOf } from '../common/members.js'
-import { withPipeHandling } from '../common/output.js'
-import { endpointsFromFlags } from '../common/local-server-target.js'
-import { CommandFailed, type Subcommand, badArguments, exitWith, runSubcommand } from '../common/run.js'
+import { bytesOfKey, quote, unescapeKey } from '../../../base/index.ts'
+import { type Endpoints, EtcdError, type TypedMethod, type ServiceName, hasCode } from '../../../client/index.ts'
+import { etcdserverpb, messageOf, quoratepb } from '../../../proto/index.ts'
+import type { Command } from '../command.ts'
+import { CLUSTER_FLAGS } from '../common/connection.ts'
+import { type FlagValues, boolFlag } from '../common/flags.ts'
+import { JSON_FLAG } from '../common/format.ts'
+import { errorLineOf } from '../common/members.ts'
+import { withPipeHandling } from '../common/output.ts'
+import { endpointsFromFlags } from '../common/local-server-target.ts'
+import { CommandFailed, type Subcommand, badArguments, exitWith, runSubcommand } from '../common/run.ts'
 
 const { KVService } = etcdserverpb
 const { InspectService } = quoratepb

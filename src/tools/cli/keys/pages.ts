@@ -1,8 +1,8 @@
 // Reads a range with its values in pages of a few megabytes, from any server.
 
-import { concatBytes } from '../../../base/index.js'
-import { type etcdserverpb, keyBytesOf } from '../../../proto/index.js'
-import type { KeyCommandClient } from './key-command-client.js'
+import { concatBytes } from '../../../base/index.ts'
+import { type etcdserverpb, keyBytesOf } from '../../../proto/index.ts'
+import type { KeyCommandClient } from './key-command-client.ts'
 
 const PAGE_BYTES = 4 * 1024 * 1024
 const PAGE_KEYS_FIRST = 16

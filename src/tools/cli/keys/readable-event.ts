@@ -1,10 +1,10 @@
 // Events of `watch` for people: Kubernetes objects as YAML, with what has changed.
 
-import { isKubernetesValue } from '../../../kubernetes/index.js'
-import { decodeKeyValue, type mvccpb } from '../../../proto/index.js'
-import { sanitizeForTerminal } from '../common/format.js'
-import { printableKey } from './text.js'
-import { valueDiffLines, fieldManagerOf, yamlHead, yamlText } from './values.js'
+import { isKubernetesValue } from '../../../kubernetes/index.ts'
+import { decodeKeyValue, type mvccpb } from '../../../proto/index.ts'
+import { sanitizeForTerminal } from '../common/format.ts'
+import { printableKey } from './text.ts'
+import { valueDiffLines, fieldManagerOf, yamlHead, yamlText } from './values.ts'
 
 /**
  * Formats a watch event. With `isYaml`, the result is a YAML document with the diff in its comments. Otherwise it is

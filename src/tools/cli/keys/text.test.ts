@@ -1,8 +1,8 @@
 import t from 'tap'
-import { bytesOfKey, unescapeKey } from '../../../base/index.js'
-import { seededRandom } from '#support/base.js'
-import { printableKey, printableValue } from './text.js'
-import { valueDiffLines } from './values.js'
+import { bytesOfKey, unescapeKey } from '../../../base/index.ts'
+import { seededRandom } from '#support/base.ts'
+import { printableKey, printableValue } from './text.ts'
+import { valueDiffLines } from './values.ts'
 
 t.test('any bytes become harmless text, and --escaped reads a key back', async (t) => {
   const random = seededRandom()

@@ -1,8 +1,8 @@
 // Keys, values, counts and tables as text for a terminal.
 
-import { alignedLines } from '../common/columns.js'
+import { alignedLines } from '../common/columns.ts'
 
-export { printableKey, printableValue } from '../../../base/index.js'
+export { printableKey, printableValue } from '../../../base/index.ts'
 
 export const countText = (count: number): string => Math.round(count).toLocaleString('en')
 

@@ -1,8 +1,8 @@
 // Adds up the activity of the members. The result is what `quorate top -w json` prints.
 
-import type { quoratepb } from '../../../proto/index.js'
-import { sanitizeForTerminal } from '../common/format.js'
-import { printableKey } from './text.js'
+import type { quoratepb } from '../../../proto/index.ts'
+import { sanitizeForTerminal } from '../common/format.ts'
+import { printableKey } from './text.ts'
 
 /** Values of `--sort`. The position of each is its number in `quoratepb.ActivityOrder`. */
 export const TOP_SORT_ORDERS = ['calls', 'bytes', 'time'] as const

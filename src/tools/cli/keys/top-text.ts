@@ -1,10 +1,10 @@
 // Text of `quorate top`.
 
-import type { quoratepb } from '../../../proto/index.js'
-import { sanitizeForTerminal } from '../common/format.js'
-import { bytesText, durationText } from '../../../api/status/index.js'
-import { countText, pluralText, tableText } from './text.js'
-import type { ClusterActivity, Rates, ShownClient } from './top-merge.js'
+import type { quoratepb } from '../../../proto/index.ts'
+import { sanitizeForTerminal } from '../common/format.ts'
+import { bytesText, durationText } from '../../../api/status/index.ts'
+import { countText, pluralText, tableText } from './text.ts'
+import type { ClusterActivity, Rates, ShownClient } from './top-merge.ts'
 
 const HOLDERS_SHOWN = 4
 const RATE_TITLES = ['CALLS/S', 'FAILED/S', 'BYTES/S', 'TIME/S']

@@ -1,24 +1,24 @@
 // `quorate top`: the load of the whole cluster by client, prefix and key, redrawn in a terminal.
 
 import { setTimeout } from 'node:timers/promises'
-import { hexId } from '../../../base/index.js'
-import { type Endpoint, type Endpoints, hasCode } from '../../../client/index.js'
-import { etcdserverpb, quoratepb } from '../../../proto/index.js'
+import { hexId } from '../../../base/index.ts'
+import { type Endpoint, type Endpoints, hasCode } from '../../../client/index.ts'
+import { etcdserverpb, quoratepb } from '../../../proto/index.ts'
 import {
   type CliConnectionOptions,
   connectionFromFlags,
   openEndpoints,
   commandTimeoutMs,
-} from '../common/connection.js'
-import { boolFlag, durationFlag, textFlag, uintFlag } from '../common/flags.js'
-import { sanitizeForTerminal, wantsJson } from '../common/format.js'
-import { errorLineOf } from '../common/members.js'
-import { type ChosenServers, chosenServers } from '../common/local-server-target.js'
-import { print } from '../common/output.js'
-import { CommandFailed, badArguments, refuseArguments } from '../common/run.js'
-import { InspectUnsupported, intFlagInRange, keyCommand } from './key-command-client.js'
-import { type MemberActivity, TOP_SORT_ORDERS, type TopSortOrder, mergeActivity } from './top-merge.js'
-import { topText } from './top-text.js'
+} from '../common/connection.ts'
+import { boolFlag, durationFlag, textFlag, uintFlag } from '../common/flags.ts'
+import { sanitizeForTerminal, wantsJson } from '../common/format.ts'
+import { errorLineOf } from '../common/members.ts'
+import { type ChosenServers, chosenServers } from '../common/local-server-target.ts'
+import { print } from '../common/output.ts'
+import { CommandFailed, badArguments, refuseArguments } from '../common/run.ts'
+import { InspectUnsupported, intFlagInRange, keyCommand } from './key-command-client.ts'
+import { type MemberActivity, TOP_SORT_ORDERS, type TopSortOrder, mergeActivity } from './top-merge.ts'
+import { topText } from './top-text.ts'
 
 const { ClusterService, MemberListRequest } = etcdserverpb
 const { InspectService } = quoratepb

@@ -1,12 +1,12 @@
 // The calls of `quorate undelete`, which wait while the member throttles them.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { type LeaseId, NO_LEASE, SerialQueue } from '../../../base/index.js'
-import { hasCode, etcdErrorMessage } from '../../../client/index.js'
-import { decodeKeyValue, errors, etcdserverpb as pb, messageOf, type mvccpb, quoratepb } from '../../../proto/index.js'
-import { sanitizeForTerminal } from '../common/format.js'
-import { CommandFailed } from '../common/run.js'
-import type { KeyCommandClient } from './key-command-client.js'
+import { type LeaseId, NO_LEASE, SerialQueue } from '../../../base/index.ts'
+import { hasCode, etcdErrorMessage } from '../../../client/index.ts'
+import { decodeKeyValue, errors, etcdserverpb as pb, messageOf, type mvccpb, quoratepb } from '../../../proto/index.ts'
+import { sanitizeForTerminal } from '../common/format.ts'
+import { CommandFailed } from '../common/run.ts'
+import type { KeyCommandClient } from './key-command-client.ts'
 
 const { KVService, LeaseService } = pb
 const IN_FLIGHT = 32

@@ -3,13 +3,13 @@
 //
 // The allocators' bitmaps in ranges/ are neither read nor written: the API server rebuilds them from the Services.
 
-import { type Key, bytesOfKey, keyOf } from '../../../base/index.js'
-import { ResourceDirectory, type ObjectBindings, objectKey, readObjectBindings } from '../../../kubernetes/index.js'
-import { sanitizeForTerminal } from '../common/format.js'
-import { printableKey } from './text.js'
-import { type RetryingCalls, inBatches, rejectionReasonOf } from './undelete-calls.js'
-import type { PlannedObject } from './undelete-plan.js'
-import { keysAt } from './undelete-sources.js'
+import { type Key, bytesOfKey, keyOf } from '../../../base/index.ts'
+import { ResourceDirectory, type ObjectBindings, objectKey, readObjectBindings } from '../../../kubernetes/index.ts'
+import { sanitizeForTerminal } from '../common/format.ts'
+import { printableKey } from './text.ts'
+import { type RetryingCalls, inBatches, rejectionReasonOf } from './undelete-calls.ts'
+import type { PlannedObject } from './undelete-plan.ts'
+import { keysAt } from './undelete-sources.ts'
 
 const STATEFUL_SETS = 'statefulsets/'
 

@@ -1,16 +1,16 @@
 // Maps a Kubernetes owner reference to the etcd keys that it may mean. The reference names a kind (ReplicaSet), but
 // keys contain the name of the resource (replicasets).
 
-import { type Key, bytesOfKey, keyOf, prefixEnd } from '../../../base/index.js'
+import { type Key, bytesOfKey, keyOf, prefixEnd } from '../../../base/index.ts'
 import {
   type StoredObject,
   directoriesOfKind,
   resourceDirectoryOf,
   objectKey,
   storedObjectOf,
-} from '../../../kubernetes/index.js'
-import { decodeKeyValue } from '../../../proto/index.js'
-import type { RetryingCalls } from './undelete-calls.js'
+} from '../../../kubernetes/index.ts'
+import { decodeKeyValue } from '../../../proto/index.ts'
+import type { RetryingCalls } from './undelete-calls.ts'
 
 /** Limit on the resource prefixes, such as `pods/`, that are explored below one root such as `/registry/`. */
 const DIRECTORIES_MAX = 10_000

@@ -4,21 +4,21 @@
 // revisions only narrow the choice. An object is chosen if it is in the namespace, or belongs to it from outside: the
 // volume of a claim, the address of a Service, or a dependent of the Namespace object, at any depth.
 
-import { type Key, bytesOfKey } from '../../../base/index.js'
+import { type Key, bytesOfKey } from '../../../base/index.ts'
 import {
   ResourceDirectory,
   type StoredObject,
   objectKey,
   readMetadata,
   whyUnreadable,
-} from '../../../kubernetes/index.js'
-import { sanitizeForTerminal } from '../common/format.js'
-import { CommandFailed } from '../common/run.js'
-import { printableKey } from './text.js'
-import type { RetryingCalls } from './undelete-calls.js'
-import { parentsFirst } from './undelete-order.js'
-import { type PlannedObject, valueBeforeDeletionBegan } from './undelete-plan.js'
-import { type DeletionRange, type UndeleteSource, isWithin } from './undelete-sources.js'
+} from '../../../kubernetes/index.ts'
+import { sanitizeForTerminal } from '../common/format.ts'
+import { CommandFailed } from '../common/run.ts'
+import { printableKey } from './text.ts'
+import type { RetryingCalls } from './undelete-calls.ts'
+import { parentsFirst } from './undelete-order.ts'
+import { type PlannedObject, valueBeforeDeletionBegan } from './undelete-plan.ts'
+import { type DeletionRange, type UndeleteSource, isWithin } from './undelete-sources.ts'
 
 /** `inside`: in the namespace. `near`: outside, but it may turn out to belong to it, as the volume of a claim does. */
 export type NamespaceRelation = 'inside' | 'near'

@@ -2,17 +2,17 @@
 // stay.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { type Key, bytesOfKey } from '../../../base/index.js'
-import { ResourceDirectory, type ObjectBindings, readMetadata, readObjectBindings } from '../../../kubernetes/index.js'
-import { sanitizeForTerminal } from '../common/format.js'
-import { printableKey } from './text.js'
-import { type RetryingCalls, type Put, inBatches, rejectionReasonOf } from './undelete-calls.js'
-import { type Conflicts, findConflicts, holdBackStatefulSets } from './undelete-conflicts.js'
-import type { OwnerKeyResolver } from './undelete-kinds.js'
-import { planWriteStages } from './undelete-order.js'
-import type { ObjectPlan, PlannedObject } from './undelete-plan.js'
-import { type UndeleteOutcome, type UndeleteReport, namespaceFlag } from './undelete-report.js'
-import type { Spool } from './undelete-spool.js'
+import { type Key, bytesOfKey } from '../../../base/index.ts'
+import { ResourceDirectory, type ObjectBindings, readMetadata, readObjectBindings } from '../../../kubernetes/index.ts'
+import { sanitizeForTerminal } from '../common/format.ts'
+import { printableKey } from './text.ts'
+import { type RetryingCalls, type Put, inBatches, rejectionReasonOf } from './undelete-calls.ts'
+import { type Conflicts, findConflicts, holdBackStatefulSets } from './undelete-conflicts.ts'
+import type { OwnerKeyResolver } from './undelete-kinds.ts'
+import { planWriteStages } from './undelete-order.ts'
+import type { ObjectPlan, PlannedObject } from './undelete-plan.ts'
+import { type UndeleteOutcome, type UndeleteReport, namespaceFlag } from './undelete-report.ts'
+import type { Spool } from './undelete-spool.ts'
 
 /** Limits of one transaction, chosen to fit the defaults of --max-txn-ops and --max-request-bytes. */
 const GROUP_KEYS_MAX = 128

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { type ObjectWithParents, planWriteStages } from './undelete-order.js'
+import { seededRandom } from '#support/base.ts'
+import { type ObjectWithParents, planWriteStages } from './undelete-order.ts'
 
 interface Thing extends ObjectWithParents<Thing> {
   readonly owners: Thing[]

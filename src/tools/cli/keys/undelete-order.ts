@@ -11,7 +11,7 @@
 // IPAddress objects come last of all. The API server deletes an IPAddress that it sees before its Service. A common
 // transaction would not help, since the API server watches each kind separately. It recreates missing ones itself.
 
-import { ResourceDirectory } from '../../../kubernetes/index.js'
+import { ResourceDirectory } from '../../../kubernetes/index.ts'
 
 /** Longer chains of owners are cycles in practice. Their objects come last, and fail for lack of an owner. */
 const DEPTH_MAX = 32

@@ -5,7 +5,7 @@
 // mark, or earlier with the deletion of its namespace, its definition or an owner. Values are never edited: taking the
 // mark out would not bring back what the controllers have removed.
 
-import { type Key, type LeaseId, TextMap, bytesOfKey, keyOf } from '../../../base/index.js'
+import { type Key, type LeaseId, TextMap, bytesOfKey, keyOf } from '../../../base/index.ts'
 import {
   ResourceDirectory,
   type StoredObject,
@@ -14,15 +14,15 @@ import {
   readObjectBindings,
   storedObjectOf,
   whyUnreadable,
-} from '../../../kubernetes/index.js'
-import type { mvccpb } from '../../../proto/index.js'
-import { CommandFailed } from '../common/run.js'
-import { inBatches } from './undelete-calls.js'
-import type { OwnerKeyResolver, ObjectOwnerRef } from './undelete-kinds.js'
-import { type ObjectWithParents, parentsFirst } from './undelete-order.js'
-import type { UndeleteReport } from './undelete-report.js'
-import type { UndeleteSource } from './undelete-sources.js'
-import type { Spool, SpooledValue } from './undelete-spool.js'
+} from '../../../kubernetes/index.ts'
+import type { mvccpb } from '../../../proto/index.ts'
+import { CommandFailed } from '../common/run.ts'
+import { inBatches } from './undelete-calls.ts'
+import type { OwnerKeyResolver, ObjectOwnerRef } from './undelete-kinds.ts'
+import { type ObjectWithParents, parentsFirst } from './undelete-order.ts'
+import type { UndeleteReport } from './undelete-report.ts'
+import type { UndeleteSource } from './undelete-sources.ts'
+import type { Spool, SpooledValue } from './undelete-spool.ts'
 
 /** Limit on the objects in a plan. Each takes about a kilobyte of memory, whatever the size of its value. */
 const OBJECTS_MAX = 500_000

@@ -1,10 +1,10 @@
 // What `quorate undelete` prints: a line for each key, a summary, and its progress on a terminal.
 
-import { print } from '../common/output.js'
-import { ProgressLine } from '../common/progress.js'
-import { CommandFailed } from '../common/run.js'
-import { bytesText } from '../../../api/status/index.js'
-import { countText, printableKey, pluralText } from './text.js'
+import { print } from '../common/output.ts'
+import { ProgressLine } from '../common/progress.ts'
+import { CommandFailed } from '../common/run.ts'
+import { bytesText } from '../../../api/status/index.ts'
+import { countText, printableKey, pluralText } from './text.ts'
 
 const DELETIONS_SHOWN = 5
 /** Limit on the revisions for which deleted keys are counted. Beyond it, the half with the fewest keys is dropped. */

@@ -1,15 +1,15 @@
 // The sources from which `quorate undelete` reads deleted keys: a member's history, a snapshot file, or an archive.
 
-import type { RecoveryTarget } from '../../../backup/archive/index.js'
-import type { SnapshotChange } from '../../../backup/snapshot/index.js'
-import { type Key, TextMap, bytesOfKey, equalBytes, errorText, keyOf, prefixEndBytes } from '../../../base/index.js'
-import { decodeKeyValue, type mvccpb, quoratepb } from '../../../proto/index.js'
-import type { ByteSource } from '../../../storage/index.js'
-import type { WarningLogger } from '../backup/restore-warnings.js'
-import type { FlagValues } from '../common/flags.js'
-import { CommandFailed } from '../common/run.js'
-import { RangePages } from './pages.js'
-import { type RetryingCalls, inBatches } from './undelete-calls.js'
+import type { RecoveryTarget } from '../../../backup/archive/index.ts'
+import type { SnapshotChange } from '../../../backup/snapshot/index.ts'
+import { type Key, TextMap, bytesOfKey, equalBytes, errorText, keyOf, prefixEndBytes } from '../../../base/index.ts'
+import { decodeKeyValue, type mvccpb, quoratepb } from '../../../proto/index.ts'
+import type { ByteSource } from '../../../storage/index.ts'
+import type { WarningLogger } from '../backup/restore-warnings.ts'
+import type { FlagValues } from '../common/flags.ts'
+import { CommandFailed } from '../common/run.ts'
+import { RangePages } from './pages.ts'
+import { type RetryingCalls, inBatches } from './undelete-calls.ts'
 
 const PAGE_KEYS = 1000
 /** Changes of a snapshot file that are indexed in memory. Their values stay in the file. */
@@ -86,7 +86,7 @@ export async function snapshotSource(
   when: DeletionRange | number,
   onCompacted: OnCompacted,
 ): Promise<UndeleteSource> {
-  const { snapshotHistory } = await import('../../../backup/snapshot/index.js')
+  const { snapshotHistory } = await import('../../../backup/snapshot/index.ts')
   const changes = new TextMap<Key, SnapshotChange[]>()
   let count = 0
   const { revision, compactRevision } = await snapshotHistory(file, selection, (change) => {
@@ -216,10 +216,10 @@ async function* archivedKeys(
   target: RecoveryTarget,
   notify: (line: string) => void,
 ): FormerKeys {
-  const { Archive, chooseSpan, openPointInTime } = await import('../../../backup/archive/index.js')
-  const { decodeRevisionRow } = await import('../../../storage/index.js')
-  const { openArchiveToRead } = await import('../backup/place.js')
-  const { warnOfCorruption } = await import('../backup/restore-warnings.js')
+  const { Archive, chooseSpan, openPointInTime } = await import('../../../backup/archive/index.ts')
+  const { decodeRevisionRow } = await import('../../../storage/index.ts')
+  const { openArchiveToRead } = await import('../backup/place.ts')
+  const { warnOfCorruption } = await import('../backup/restore-warnings.ts')
   const warn: WarningLogger['warn'] = (message, fields = {}) => {
     const details = Object.entries(fields).map(([name, value]) => `; ${name}: ${errorText(value)}`)
     notify(`Warning: ${message}${details.join('')}`)

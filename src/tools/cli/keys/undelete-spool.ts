@@ -5,7 +5,7 @@
 import { createCipheriv, randomBytes, randomUUID } from 'node:crypto'
 import { type FileHandle, open, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
-import { fileError } from '../common/file-error.js'
+import { fileError } from '../common/file-error.ts'
 
 /** Values beyond this size go into the file. */
 const MEMORY_BYTES_MAX = 32 * 1024 * 1024
@@ -53,7 +53,7 @@ export class Spool {
   }
 
   async #open(): Promise<FileHandle> {
-    const { temporaryDirectory } = await import('../backup/place.js')
+    const { temporaryDirectory } = await import('../backup/place.ts')
     this.#path = join(await temporaryDirectory(), `quorate-undelete-${randomUUID()}`)
     const file = await open(this.#path, 'wx+', 0o600)
     await unlink(this.#path)

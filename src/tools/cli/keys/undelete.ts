@@ -2,7 +2,7 @@
 // overwritten, and an interrupted run can be repeated. Keys are written as they are read, each in a revision of its
 // own. Only Kubernetes objects are collected first, because their order matters.
 
-import { type LeaseId, NO_LEASE, equalBytes, keyOf, quote } from '../../../base/index.js'
+import { type LeaseId, NO_LEASE, equalBytes, keyOf, quote } from '../../../base/index.ts'
 import {
   ResourceDirectory,
   type StoredObject,
@@ -10,20 +10,20 @@ import {
   readMetadata,
   storedObjectOf,
   whyUnreadable,
-} from '../../../kubernetes/index.js'
-import type { mvccpb } from '../../../proto/index.js'
-import { ENCRYPTION_KEYS_FLAG } from '../common/encryption-keys.js'
-import { type FlagValues, boolFlag, revisionFlag, textFlag } from '../common/flags.js'
-import { wantsJson } from '../common/format.js'
-import { CommandFailed, badArguments } from '../common/run.js'
-import { ESCAPED_FLAG, InspectUnsupported, KeyCommandClient, keyArgument, keyCommand } from './key-command-client.js'
-import { printableKey, pluralText } from './text.js'
-import { RetryingCalls, inBatches, rejectionReasonOf } from './undelete-calls.js'
-import { OwnerKeyResolver } from './undelete-kinds.js'
-import { NamespaceObjectSelector, type NamespaceRelation, type DeletionSelector } from './undelete-namespace.js'
-import { ObjectWriter, replacementWarning } from './undelete-objects.js'
-import { ObjectPlan, valueBeforeDeletionBegan } from './undelete-plan.js'
-import { UndeleteReport, type UndeleteKeyResult } from './undelete-report.js'
+} from '../../../kubernetes/index.ts'
+import type { mvccpb } from '../../../proto/index.ts'
+import { ENCRYPTION_KEYS_FLAG } from '../common/encryption-keys.ts'
+import { type FlagValues, boolFlag, revisionFlag, textFlag } from '../common/flags.ts'
+import { wantsJson } from '../common/format.ts'
+import { CommandFailed, badArguments } from '../common/run.ts'
+import { ESCAPED_FLAG, InspectUnsupported, KeyCommandClient, keyArgument, keyCommand } from './key-command-client.ts'
+import { printableKey, pluralText } from './text.ts'
+import { RetryingCalls, inBatches, rejectionReasonOf } from './undelete-calls.ts'
+import { OwnerKeyResolver } from './undelete-kinds.ts'
+import { NamespaceObjectSelector, type NamespaceRelation, type DeletionSelector } from './undelete-namespace.ts'
+import { ObjectWriter, replacementWarning } from './undelete-objects.ts'
+import { ObjectPlan, valueBeforeDeletionBegan } from './undelete-plan.ts'
+import { UndeleteReport, type UndeleteKeyResult } from './undelete-report.ts'
 import {
   type ChosenKeys,
   type DeletionRange,
@@ -35,8 +35,8 @@ import {
   keysAt,
   memberSource,
   snapshotSource,
-} from './undelete-sources.js'
-import { Spool } from './undelete-spool.js'
+} from './undelete-sources.ts'
+import { Spool } from './undelete-spool.ts'
 
 const KUBERNETES_ROOT = '/registry/'
 const NAMESPACE_NAME = /^[a-z\d](?:[-a-z\d]{0,61}[a-z\d])?$/
@@ -89,7 +89,7 @@ export const undelete = keyCommand('undelete', {
     try {
       if (archive !== undefined) await restore(archive)
       else if (flags.isGiven('snapshot')) {
-        const { readSnapshotFile } = await import('../common/snapshot-file.js')
+        const { readSnapshotFile } = await import('../common/snapshot-file.ts')
         await readSnapshotFile(flags.text('snapshot'), 2, async (file, endProgress) => {
           const source = await snapshotSource(file, selection, when, onCompacted)
           endProgress()
@@ -136,7 +136,7 @@ function namespaceOf(
 }
 
 async function archiveOf(flags: FlagValues, selection: ChosenKeys, report: UndeleteReport): Promise<UndeleteSource> {
-  const target = (await import('../backup/recovery-target.js')).parseRecoveryTarget(flags)
+  const target = (await import('../backup/recovery-target.ts')).parseRecoveryTarget(flags)
   if (target.kind === 'newest') throw badArguments('--from needs --to-revision or --to-time, before the deletion')
   return archiveSource(flags, selection, target, report.notify)
 }

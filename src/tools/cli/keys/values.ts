@@ -1,8 +1,8 @@
 // Values and their changes as `history`, `watch` and `get` show them to people.
 
-import { EMPTY_BYTES, equalBytes } from '../../../base/index.js'
-import { describeValue, diffLines, managerOfChange, readMetadata, yamlOfValue } from '../../../kubernetes/index.js'
-import type { mvccpb } from '../../../proto/index.js'
+import { EMPTY_BYTES, equalBytes } from '../../../base/index.ts'
+import { describeValue, diffLines, managerOfChange, readMetadata, yamlOfValue } from '../../../kubernetes/index.ts'
+import type { mvccpb } from '../../../proto/index.ts'
 
 /** A one-line value of at least this length is split into lines like JSON, so that its diff is readable. */
 const LONG_LINE = 100

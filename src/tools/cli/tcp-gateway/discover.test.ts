@@ -1,11 +1,11 @@
 import { type AddressInfo } from 'node:net'
 import { createServer } from 'node:tls'
 import t, { type Test } from 'tap'
-import { matches, rejects } from '#support/match.js'
-import type { Resolver } from '../../../env/index.js'
-import { recordingLogger } from '#support/server.js'
-import { CertificateLab } from '#support/net/tls/certificates.js'
-import { type DiscoveryOptions, discoverEndpoints } from './discover.js'
+import { matches, rejects } from '#support/match.ts'
+import type { Resolver } from '../../../env/index.ts'
+import { recordingLogger } from '#support/server.ts'
+import { CertificateLab } from '#support/net/tls/certificates.ts'
+import { type DiscoveryOptions, discoverEndpoints } from './discover.ts'
 
 /** Discovers ports on 127.0.0.1 by service name. */
 const find = async (services: Readonly<Record<string, readonly number[]>>, options: Partial<DiscoveryOptions> = {}) => {

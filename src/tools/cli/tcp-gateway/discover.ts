@@ -1,12 +1,12 @@
 // Finds the endpoints of a cluster by the SRV records for its clients.
 
 import { isIP } from 'node:net'
-import { errorText } from '../../../base/index.js'
-import { joinHostPort, quote } from '../../../server/config/index.js'
-import type { Logger, Resolver, ServiceRecord } from '../../../env/index.js'
-import { socketLookup } from '../../../net/index.js'
-import { connectTrusted, readCaBundle } from '../../../trust/index.js'
-import type { FlagValues } from '../common/flags.js'
+import { errorText } from '../../../base/index.ts'
+import { joinHostPort, quote } from '../../../server/config/index.ts'
+import type { Logger, Resolver, ServiceRecord } from '../../../env/index.ts'
+import { socketLookup } from '../../../net/index.ts'
+import { connectTrusted, readCaBundle } from '../../../trust/index.ts'
+import type { FlagValues } from '../common/flags.ts'
 
 export interface DiscoveryOptions {
   readonly domain: string

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { EndpointPool, PooledEndpoint } from './endpoint-pool.js'
+import { seededRandom } from '#support/base.ts'
+import { EndpointPool, PooledEndpoint } from './endpoint-pool.ts'
 
 const endpoint = (name: string, priority = 0, weight = 0): PooledEndpoint =>
   new PooledEndpoint(name, 1, `${name}:1`, { priority, weight })

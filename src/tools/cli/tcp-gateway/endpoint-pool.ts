@@ -1,7 +1,7 @@
 // Picks the endpoint of the next connection: round robin among those that have not failed, with the priorities and
 // weights of SRV records.
 
-import type { Random } from '../../../env/index.js'
+import type { Random } from '../../../env/index.ts'
 
 export class PooledEndpoint {
   readonly hostname: string

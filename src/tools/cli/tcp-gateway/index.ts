@@ -1,8 +1,8 @@
 // `etcd gateway start`: TCP proxy in front of a cluster, for clients that know only one address.
 
-import { errorCode, errorText, formatMs } from '../../../base/index.js'
-import { joinHostPort } from '../../../server/config/index.js'
-import type { Logger } from '../../../env/index.js'
+import { errorCode, errorText, formatMs } from '../../../base/index.ts'
+import { joinHostPort } from '../../../server/config/index.ts'
+import type { Logger } from '../../../env/index.ts'
 import {
   EARLY_LOGGING,
   logRuntimeWarnings,
@@ -14,12 +14,12 @@ import {
   systemClock,
   systemRandom,
   systemResolver,
-} from '../../../host/index.js'
-import { withProgramName } from '../common/program.js'
-import { type DiscoveryOptions, discoverEndpoints } from './discover.js'
-import { EndpointPool, PooledEndpoint } from './endpoint-pool.js'
-import { type GatewayEndpoint, type TcpGatewayOptions, gatewayOptions, parseGatewayArgs } from './options.js'
-import { TcpProxy } from './tcp-proxy.js'
+} from '../../../host/index.ts'
+import { withProgramName } from '../common/program.ts'
+import { type DiscoveryOptions, discoverEndpoints } from './discover.ts'
+import { EndpointPool, PooledEndpoint } from './endpoint-pool.ts'
+import { type GatewayEndpoint, type TcpGatewayOptions, gatewayOptions, parseGatewayArgs } from './options.ts'
+import { TcpProxy } from './tcp-proxy.ts'
 
 /** After this time an endpoint counts as failed until it responds; it is tried again every `--retry-delay`. */
 const DIAL_TIMEOUT_MS = 5_000

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { GROUP_HELP, gatewayOptions, parseGatewayArgs } from './options.js'
+import { matches } from '#support/match.ts'
+import { GROUP_HELP, gatewayOptions, parseGatewayArgs } from './options.ts'
 
 /** Parses the arguments after `start`. Returns the options, or the first printed line. */
 const read = (...args: string[]): unknown => {

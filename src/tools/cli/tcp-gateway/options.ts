@@ -1,6 +1,6 @@
 // The command line of `etcd gateway`, and checks of its values.
 
-import { type DiscoveryOptions, discoveryOf } from './discover.js'
+import { type DiscoveryOptions, discoveryOf } from './discover.ts'
 import {
   type Flag,
   TIMER_MAX_MS,
@@ -9,16 +9,16 @@ import {
   parseFlags,
   textFlag,
   wrongFlagText,
-} from '../common/flags.js'
+} from '../common/flags.ts'
 import {
   completeFlags,
   completeSubcommands,
   isCompletionRequest,
   splitCompletionRequest,
-} from '../common/candidates.js'
-import { expandHelp, splitCommand } from '../common/split-command.js'
-import { unknownCommand } from '../common/unknown-command.js'
-import { type ParseResult, parseFailure, parseSuccess, quote, splitHostPort } from '../../../base/index.js'
+} from '../common/candidates.ts'
+import { expandHelp, splitCommand } from '../common/split-command.ts'
+import { unknownCommand } from '../common/unknown-command.ts'
+import { type ParseResult, parseFailure, parseSuccess, quote, splitHostPort } from '../../../base/index.ts'
 
 export interface GatewayEndpoint {
   /** Host name, or an address without brackets. */

@@ -1,12 +1,12 @@
 import { type AddressInfo, type Server, type Socket, connect, createServer } from 'node:net'
 import { text } from 'node:stream/consumers'
 import t, { type Test } from 'tap'
-import { seededRandom } from '#support/base.js'
-import type { Clock, Logger } from '../../../env/index.js'
-import { FAR_MS } from '#support/env.js'
-import { systemClock } from '../../../host/index.js'
-import { EndpointPool, PooledEndpoint } from './endpoint-pool.js'
-import { TcpProxy } from './tcp-proxy.js'
+import { seededRandom } from '#support/base.ts'
+import type { Clock, Logger } from '../../../env/index.ts'
+import { FAR_MS } from '#support/env.ts'
+import { systemClock } from '../../../host/index.ts'
+import { EndpointPool, PooledEndpoint } from './endpoint-pool.ts'
+import { TcpProxy } from './tcp-proxy.ts'
 
 /** Server that replies with its name and the received text when the client has finished sending. */
 const answering = async (t: Test, name: string, port = 0): Promise<{ server: Server; port: number }> => {

@@ -1,11 +1,11 @@
 // Connects each accepted connection to an endpoint and forwards bytes in both directions.
 
 import { type AddressInfo, type Server, type Socket, connect, createServer } from 'node:net'
-import { errorCode, errorText } from '../../../base/index.js'
-import { type Clock, type Logger, type Timer, schedulerOf } from '../../../env/index.js'
-import { listen, withTcpProbes } from '../../../host/index.js'
-import { ThrottledSocketReader, socketLookup } from '../../../net/index.js'
-import type { EndpointPool, PooledEndpoint } from './endpoint-pool.js'
+import { errorCode, errorText } from '../../../base/index.ts'
+import { type Clock, type Logger, type Timer, schedulerOf } from '../../../env/index.ts'
+import { listen, withTcpProbes } from '../../../host/index.ts'
+import { ThrottledSocketReader, socketLookup } from '../../../net/index.ts'
+import type { EndpointPool, PooledEndpoint } from './endpoint-pool.ts'
 
 export interface TcpProxyOptions {
   readonly pool: EndpointPool

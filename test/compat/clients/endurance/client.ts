@@ -4,8 +4,8 @@ import { type ServiceDefinition, loadSync } from '@grpc/proto-loader'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import type { RangeResponse, WatchResponse } from '../../../support/messages.js'
-import { repositoryRoot } from '../../../support/repository.js'
+import type { RangeResponse, WatchResponse } from '../../../support/messages.ts'
+import { repositoryRoot } from '../../../support/repository.ts'
 
 const [directory, endpoint, ID] = process.argv.slice(2) as [string, string, string]
 const grpc = createRequire(join(directory, 'package.json'))('@grpc/grpc-js') as typeof Grpc

@@ -1,12 +1,12 @@
 // etcd's clientv3 and jetcd keep their connection, watch and lease through the steps of scenario.ts. They need a build
 // of their own and a JDK.
 //
-// Runs: nightly
+// Runs: release
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import t from 'tap'
-import { mustFindTool } from '../../../support/repository.js'
-import { type Library, installed, source, testLibraries } from './scenario.js'
+import { mustFindTool } from '../../../support/repository.ts'
+import { type Library, installed, source, testLibraries } from './scenario.ts'
 
 const clientv3 = (need: string): Library => ({
   name: need,

@@ -1,8 +1,8 @@
 // Releases of grpcio and grpc-js keep their connection, watch and lease through the steps of scenario.ts.
 import { join } from 'node:path'
 import t from 'tap'
-import { repositoryRoot } from '../../../support/repository.js'
-import { type Library, installed, source, testLibraries } from './scenario.js'
+import { repositoryRoot } from '../../../support/repository.ts'
+import { type Library, installed, source, testLibraries } from './scenario.ts'
 
 const grpcio = (need: string, python = join(installed(need), 'bin/python')): Library => ({
   name: need,
@@ -13,7 +13,7 @@ const grpcio = (need: string, python = join(installed(need), 'bin/python')): Lib
 
 const grpcJs = (name: string, directory: string): Library => ({
   name,
-  command: () => [process.execPath, join(import.meta.dirname, 'client.js'), directory],
+  command: () => [process.execPath, join(import.meta.dirname, 'client.ts'), directory],
   closesGracefully: true,
 })
 

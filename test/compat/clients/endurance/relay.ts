@@ -2,7 +2,7 @@
 // errors of HTTP/2 that the server sends. It can delay bytes, but never changes or reorders them.
 import { once } from 'node:events'
 import { type AddressInfo, type Socket, connect, createServer } from 'node:net'
-import { Flag, FrameType, Http2Error } from '#src/net/http2/protocol.js'
+import { Flag, FrameType, Http2Error } from '#src/net/http2/protocol.ts'
 
 const PREFACE_BYTES = 24
 const HEAD_BYTES = 9

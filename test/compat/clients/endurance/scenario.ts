@@ -19,14 +19,14 @@
 import { status } from '@grpc/grpc-js'
 import { join } from 'node:path'
 import type { Test } from 'tap'
-import { HTTP2_LIMITS } from '#src/net/http2/limits.js'
-import { Caller, b } from '../../../integration/proxy/support.js'
-import type { Child } from '../../../support/child.js'
-import { missing, repositoryRoot } from '../../../support/repository.js'
-import { LONG_REQUEST_TIMEOUT, type Server, subjectKind } from '../../../support/server.js'
-import { waitFor } from '../../../support/wait.js'
-import { Workbench } from '../../../support/workbench.js'
-import { Relay } from './relay.js'
+import { HTTP2_LIMITS } from '#src/net/http2/limits.ts'
+import { Caller, b } from '../../../integration/proxy/support.ts'
+import type { Child } from '../../../support/child.ts'
+import { missing, repositoryRoot } from '../../../support/repository.ts'
+import { LONG_REQUEST_TIMEOUT, type Server, subjectKind } from '../../../support/server.ts'
+import { waitFor } from '../../../support/wait.ts'
+import { Workbench } from '../../../support/workbench.ts'
+import { Relay } from './relay.ts'
 
 export interface Library {
   readonly name: string

@@ -2,12 +2,12 @@
 //
 // Runs: long
 import t from 'tap'
-import { seedsToRun } from '#support/base.js'
-import { missingReference } from '../../../support/reference-etcd.js'
-import { LONG_REQUEST_TIMEOUT } from '../../../support/server.js'
-import { Workbench } from '../../../support/workbench.js'
-import { DELIVERED, runProgram } from './run.js'
-import { SHARED_STREAM_PROGRAM, randomProgram } from './steps.js'
+import { seedsToRun } from '#support/base.ts'
+import { missingReference } from '../../../support/reference-etcd.ts'
+import { LONG_REQUEST_TIMEOUT } from '../../../support/server.ts'
+import { Workbench } from '../../../support/workbench.ts'
+import { DELIVERED, runProgram } from './run.ts'
+import { SHARED_STREAM_PROGRAM, randomProgram } from './steps.ts'
 
 const ETCD_FLAGS = ['--heartbeat-interval=100', '--election-timeout=500']
 const PROGRAMS = [

@@ -1,9 +1,9 @@
 // Runs a program of `steps.ts` with quorate's client, on a server that nobody else uses.
-import { type EtcdClient, type LiveMap, type Lock, type Watch, connect } from '#src/index.js'
-import type { ClusterMember } from '../../../support/cluster.js'
-import { HANG_MS, delay, waitFor } from '../../../support/wait.js'
-import { type Relay, relayTo } from '../../../integration/embed/relay.js'
-import { PREFIXES, type Step, type Writer } from './steps.js'
+import { type EtcdClient, type LiveMap, type Lock, type Watch, connect } from '#src/index.ts'
+import type { ClusterMember } from '../../../support/cluster.ts'
+import { HANG_MS, delay, waitFor } from '../../../support/wait.ts'
+import { type Relay, relayTo } from '../../../integration/embed/relay.ts'
+import { PREFIXES, type Step, type Writer } from './steps.ts'
 
 export const DELIVERED = 'delivered'
 /** `DELIVERED` or the fault, for each watch, map and lock of a program. */

@@ -2,7 +2,7 @@
 //
 // A program has no race that a watch with a stream to itself could lose: history is compacted only while every watch
 // is current on the server, and connections break only when every watch knows a revision that still exists.
-import { type SeededRandom, seededRandom } from '#support/base.js'
+import { type SeededRandom, seededRandom } from '#support/base.ts'
 
 export const PREFIXES = ['a/', 'b/', 'c/'] as const
 

@@ -1,5 +1,5 @@
 // Users, roles and permissions. bcrypt makes each login slow, so the table is short.
-import type { Topic } from '../step.js'
+import type { Topic } from '../step.ts'
 
 export const authTopics: readonly Topic[] = [
   {

@@ -1,6 +1,6 @@
 // lock and elect: etcdctl implements them with its own transactions, leases and watches. The server's services for them
 // are compared in test/compat/conformance/coordination.test.ts.
-import type { Topic } from '../step.js'
+import type { Topic } from '../step.ts'
 
 export const coordinationTopics: readonly Topic[] = [
   {

@@ -1,12 +1,12 @@
 // All topics.
-import type { Topic } from '../step.js'
-import { authTopics } from './auth.js'
-import { coordinationTopics } from './coordination.js'
-import { kvTopics } from './kv.js'
-import { leaseTopics } from './lease.js'
-import { maintenanceTopics } from './maintenance.js'
-import { txnTopics } from './txn.js'
-import { watchTopics } from './watch.js'
+import type { Topic } from '../step.ts'
+import { authTopics } from './auth.ts'
+import { coordinationTopics } from './coordination.ts'
+import { kvTopics } from './kv.ts'
+import { leaseTopics } from './lease.ts'
+import { maintenanceTopics } from './maintenance.ts'
+import { txnTopics } from './txn.ts'
+import { watchTopics } from './watch.ts'
 
 export const topics: readonly Topic[] = [
   ...kvTopics,

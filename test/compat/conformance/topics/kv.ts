@@ -1,5 +1,5 @@
 // put, get and del with every option.
-import type { Topic } from '../step.js'
+import type { Topic } from '../step.ts'
 
 const BOTH = ['3.7', '3.4'] as const
 

@@ -1,5 +1,5 @@
 // Leases through etcdctl. Generated ids are saved by name.
-import type { Topic } from '../step.js'
+import type { Topic } from '../step.ts'
 
 const grant = (name: string, ttl: number | string, options = '') => ({
   run: `lease grant ${ttl} ${options}`.trim(),

@@ -1,5 +1,5 @@
 // compact, alarms, defrag, endpoint status, health and hashkv, snapshot, members.
-import { txn, type Topic } from '../step.js'
+import { txn, type Topic } from '../step.ts'
 
 const writes = ['put a 1', 'put a 2', 'put b 1', 'del b', 'put a 3', 'put c x']
 

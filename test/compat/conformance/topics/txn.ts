@@ -1,6 +1,6 @@
 // txn through standard input (without input that makes etcdctl itself panic: compares with lease(), unknown operators).
 // The form is compares, an empty line, operations, an empty line, operations, an empty line.
-import { txn, type Topic } from '../step.js'
+import { txn, type Topic } from '../step.ts'
 
 export const txnTopics: readonly Topic[] = [
   {

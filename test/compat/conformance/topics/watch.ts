@@ -1,5 +1,5 @@
 // watch: history by revision, live events through the interactive form (its `progress` shows when the watch exists).
-import { txn, type Session, type Topic } from '../step.js'
+import { txn, type Session, type Topic } from '../step.ts'
 
 const history = [
   'put a 1',

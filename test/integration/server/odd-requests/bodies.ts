@@ -1,7 +1,7 @@
 // Draws bodies for a method: mostly messages that its decoder accepts, so that they reach the service behind it.
-import { MalformedMessage } from '#src/proto/index.js'
-import type { SeededRandom } from '#support/base.js'
-import { uint32 } from '#support/net/http2.js'
+import { MalformedMessage } from '#src/proto/index.ts'
+import type { SeededRandom } from '#support/base.ts'
+import { uint32 } from '#support/net/http2.ts'
 
 export interface Codec {
   decode(bytes: Uint8Array): unknown

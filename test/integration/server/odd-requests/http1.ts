@@ -1,9 +1,9 @@
 // Plays HTTP/1.1 and websocket connections. Each function returns the kinds of response that it waited for.
-import type { SeededRandom } from '#support/base.js'
-import { bytesOf, oddBody, times } from './bodies.js'
-import { type OddRequest, drawRequest, partsOf } from './requests.js'
-import type { Field, Route, Routes } from './routes.js'
-import type { Wire } from './wire.js'
+import type { SeededRandom } from '#support/base.ts'
+import { bytesOf, oddBody, times } from './bodies.ts'
+import { type OddRequest, drawRequest, partsOf } from './requests.ts'
+import type { Field, Route, Routes } from './routes.ts'
+import type { Wire } from './wire.ts'
 
 const VERSIONS = ['HTTP/1.0', 'HTTP/1.0', 'HTTP/1.9', 'HTTP/2.0', 'HTTP/0.9', 'http/1.1']
 const HEAD_END = '\r\n\r\n'

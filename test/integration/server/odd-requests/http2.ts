@@ -1,12 +1,12 @@
 // Plays an HTTP/2 connection in raw frames, because node:http2 refuses to send odd fields.
-import { HpackDecoder } from '#src/net/hpack/index.js'
-import { HTTP2_PREFACE } from '#src/net/sniff.js'
-import type { SeededRandom } from '#support/base.js'
-import { frame, setting, uint32 } from '#support/net/http2.js'
-import { bytesOf, varint } from './bodies.js'
-import { type OddRequest, disturbFields, drawRequest, partsOf } from './requests.js'
-import type { Field, Routes } from './routes.js'
-import { type Wire, shown } from './wire.js'
+import { HpackDecoder } from '#src/net/hpack/index.ts'
+import { HTTP2_PREFACE } from '#src/net/sniff.ts'
+import type { SeededRandom } from '#support/base.ts'
+import { frame, setting, uint32 } from '#support/net/http2.ts'
+import { bytesOf, varint } from './bodies.ts'
+import { type OddRequest, disturbFields, drawRequest, partsOf } from './requests.ts'
+import type { Field, Routes } from './routes.ts'
+import { type Wire, shown } from './wire.ts'
 
 const [DATA, HEADERS, RST_STREAM, SETTINGS, GOAWAY, WINDOW_UPDATE, CONTINUATION] = [0, 1, 3, 4, 7, 8, 9]
 const [END_STREAM, ACK, END_HEADERS] = [1, 1, 4]

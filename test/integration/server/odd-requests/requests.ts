@@ -1,7 +1,7 @@
 // Draws a request: an ordinary one for a route, with a few oddities. More would have it refused at the first check.
-import type { SeededRandom } from '#support/base.js'
-import { oddBody, times } from './bodies.js'
-import type { Field, Route } from './routes.js'
+import type { SeededRandom } from '#support/base.ts'
+import { oddBody, times } from './bodies.ts'
+import type { Field, Route } from './routes.ts'
 
 export interface OddRequest {
   method: string

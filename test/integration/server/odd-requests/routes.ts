@@ -1,8 +1,8 @@
 // The routes of each port, with the method, fields and body that an ordinary client would send.
-import * as proto from '#src/proto/index.js'
-import { gatewayRoutes } from '#src/proto/json/index.js'
-import type { SeededRandom } from '#support/base.js'
-import { type Codec, grpcBody, jsonBody, messageFor } from './bodies.js'
+import * as proto from '#src/proto/index.ts'
+import { gatewayRoutes } from '#src/proto/json/index.ts'
+import type { SeededRandom } from '#support/base.ts'
+import { type Codec, grpcBody, jsonBody, messageFor } from './bodies.ts'
 
 export type Field = readonly [name: string, value: string]
 

@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { type Socket, connect } from 'node:net'
 import { type SecureContext, TLSSocket, connect as connectTls } from 'node:tls'
-import { HANG_MS, delay, within } from '../../../support/wait.js'
+import { HANG_MS, delay, within } from '../../../support/wait.ts'
 
 /** Time that a request gets to take effect when no response is owed. It changes how deep a run gets, not its verdict. */
 const GLANCE_MS = 5

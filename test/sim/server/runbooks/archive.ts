@@ -1,18 +1,18 @@
 // docs/operating/backup.md: a real archiver follows the cluster through its faults, and the operator restores its newest
 // state.
 
-import { Archive, Archiver, DirectoryStore, openPointInTime } from '#src/backup/archive/index.js'
-import { asSnapshotStream, saveSnapshot } from '#src/backup/snapshot/index.js'
-import { Endpoints, type Link, type LinkOptions, type ServiceName } from '#src/client/index.js'
-import { noMetrics, silentLogger } from '#src/env/index.js'
-import { planSnapshotFile } from '#src/storage/index.js'
-import { ProcessClock } from '../../client/clock.js'
-import { Client, type Rpc } from '../client.js'
-import { Disks } from '../disks.js'
-import { archiveBesideForeignFiles } from '../foreign-files.js'
-import type { Machine } from '../machine.js'
-import type { Operator } from '../operator.js'
-import { restore } from './restore.js'
+import { Archive, Archiver, DirectoryStore, openPointInTime } from '#src/backup/archive/index.ts'
+import { asSnapshotStream, saveSnapshot } from '#src/backup/snapshot/index.ts'
+import { Endpoints, type Link, type LinkOptions, type ServiceName } from '#src/client/index.ts'
+import { noMetrics, silentLogger } from '#src/env/index.ts'
+import { planSnapshotFile } from '#src/storage/index.ts'
+import { ProcessClock } from '../../client/clock.ts'
+import { Client, type Rpc } from '../client.ts'
+import { Disks } from '../disks.ts'
+import { archiveBesideForeignFiles } from '../foreign-files.ts'
+import type { Machine } from '../machine.ts'
+import type { Operator } from '../operator.ts'
+import { restore } from './restore.ts'
 
 export async function restoreArchive(op: Operator): Promise<void> {
   const { world } = op

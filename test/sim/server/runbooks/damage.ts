@@ -1,14 +1,14 @@
 // Damages the data of one member, and treats it.
 
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { CLUSTER, MAINTENANCE } from '../client.js'
-import { DATA_DIR, USUAL_WAL_DIR, WAL_DIR } from '../disks.js'
-import type { Machine } from '../machine.js'
-import type { Operator } from '../operator.js'
-import { forceFrom } from './force.js'
-import { replaceByHand } from './members.js'
-import { noteLoss, outdateCopy, partnerOf } from './pair.js'
-import { restore, salvage, saveBackup } from './restore.js'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { CLUSTER, MAINTENANCE } from '../client.ts'
+import { DATA_DIR, USUAL_WAL_DIR, WAL_DIR } from '../disks.ts'
+import type { Machine } from '../machine.ts'
+import type { Operator } from '../operator.ts'
+import { forceFrom } from './force.ts'
+import { replaceByHand } from './members.ts'
+import { noteLoss, outdateCopy, partnerOf } from './pair.ts'
+import { restore, salvage, saveBackup } from './restore.ts'
 
 /** Follows `REPLACE_BY_HAND`. The supervisor starts the other members. */
 export async function treatDamage(op: Operator, machine: Machine): Promise<void> {

@@ -1,14 +1,14 @@
 // Runbooks that force a new cluster.
 
-import { FLAG_ORDER } from '#src/server/bootstrap/plan.js'
-import { readReplacementRecord } from '#src/server/bootstrap/replacement-record.js'
-import { DATA_DIR } from '../disks.js'
-import { LEARNER_READS, type Machine } from '../machine.js'
-import type { Operator } from '../operator.js'
-import { drawBump } from './jump.js'
-import { addMember } from './members.js'
-import { hasAllWrites, partnerOf, tryFormerPartner } from './pair.js'
-import { resume } from './restore.js'
+import { FLAG_ORDER } from '#src/server/bootstrap/plan.ts'
+import { readReplacementRecord } from '#src/server/bootstrap/replacement-record.ts'
+import { DATA_DIR } from '../disks.ts'
+import { LEARNER_READS, type Machine } from '../machine.ts'
+import type { Operator } from '../operator.ts'
+import { drawBump } from './jump.ts'
+import { addMember } from './members.ts'
+import { hasAllWrites, partnerOf, tryFormerPartner } from './pair.ts'
+import { resume } from './restore.ts'
 
 const FORCE = '--force-new-cluster'
 const NO_BUMP = '--quorate-bump-revision=0'

@@ -1,11 +1,11 @@
 // Checks the jump of the revision after a restore or a forced cluster, and finds the state that it has kept.
 
-import { REVISION_BUMP } from '#src/base/index.js'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { type Change, Truth, describeKv, sameKv } from '../../../stress/chaos/check/truth.js'
-import { KV } from '../client.js'
-import { ALL_KEYS, type Heritage, WATCH, bytesOf, keyValueOf } from '../ledger.js'
-import type { Operator } from '../operator.js'
+import { REVISION_BUMP } from '#src/base/index.ts'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { type Change, Truth, describeKv, sameKv } from '../../../stress/chaos/check/truth.ts'
+import { KV } from '../client.ts'
+import { ALL_KEYS, type Heritage, WATCH, bytesOf, keyValueOf } from '../ledger.ts'
+import type { Operator } from '../operator.ts'
 
 /** More revisions than any run makes. */
 const WRITES_MAX = 1_000_000

@@ -1,12 +1,12 @@
 // Runbooks that add, remove and replace members.
 
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { CLUSTER } from '../client.js'
-import { strike } from '../faults.js'
-import { execute, put } from '../kv.js'
-import type { Machine } from '../machine.js'
-import type { Operator } from '../operator.js'
-import { awaitSurvivor, isPair, noteLoss } from './pair.js'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { CLUSTER } from '../client.ts'
+import { strike } from '../faults.ts'
+import { execute, put } from '../kv.ts'
+import type { Machine } from '../machine.ts'
+import type { Operator } from '../operator.ts'
+import { awaitSurvivor, isPair, noteLoss } from './pair.ts'
 
 /** docs/operating/cluster.md, "Replace a member". */
 export async function loseDisk(op: Operator, victim?: Machine): Promise<void> {

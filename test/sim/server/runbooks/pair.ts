@@ -4,13 +4,13 @@
 // acknowledged write, which the ledger checks, or it waits. Only a voter that says so is forced. If it was protected at
 // the time of the loss, it is never forced, so the run fails unless the pair heals by itself.
 
-import type { MemberId } from '#src/base/index.js'
-import { beginFault, bothWays, markLinks } from '../faults.js'
-import { execute, get, put } from '../kv.js'
-import type { Machine } from '../machine.js'
-import type { Operator } from '../operator.js'
-import { forceFrom } from './force.js'
-import { addMember, retire } from './members.js'
+import type { MemberId } from '#src/base/index.ts'
+import { beginFault, bothWays, markLinks } from '../faults.ts'
+import { execute, get, put } from '../kv.ts'
+import type { Machine } from '../machine.ts'
+import type { Operator } from '../operator.ts'
+import { forceFrom } from './force.ts'
+import { addMember, retire } from './members.ts'
 
 /** Statuses of a voter that cannot go on without its partner's data. */
 const WAITS = /waits for|not yet agreed|is not used/

@@ -1,15 +1,15 @@
 // Runbooks for a cluster whose data is lost.
 
-import { restoreSnapshot, salvageDataDir } from '#src/backup/snapshot/index.js'
-import { silentLogger } from '#src/env/index.js'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { ProcessClock } from '../../client/clock.js'
-import { KV, MAINTENANCE } from '../client.js'
-import { DATA_DIR, type Disks, WAL_DIR } from '../disks.js'
-import type { Heritage } from '../ledger.js'
-import { type Machine, textOf } from '../machine.js'
-import type { Operator } from '../operator.js'
-import { drawBump, historyAfterJump } from './jump.js'
+import { restoreSnapshot, salvageDataDir } from '#src/backup/snapshot/index.ts'
+import { silentLogger } from '#src/env/index.ts'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { ProcessClock } from '../../client/clock.ts'
+import { KV, MAINTENANCE } from '../client.ts'
+import { DATA_DIR, type Disks, WAL_DIR } from '../disks.ts'
+import type { Heritage } from '../ledger.ts'
+import { type Machine, textOf } from '../machine.ts'
+import type { Operator } from '../operator.ts'
+import { drawBump, historyAfterJump } from './jump.ts'
 
 export interface Backup extends Heritage {
   readonly file: Uint8Array

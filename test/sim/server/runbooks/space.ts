@@ -1,14 +1,14 @@
 // Remedies for a full store or disk.
 
 import { dirname } from 'node:path/posix'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { KV, MAINTENANCE } from '../client.js'
-import { DATA_DIR } from '../disks.js'
-import { execute, prefix, remove } from '../kv.js'
-import { keyValueOf } from '../ledger.js'
-import type { Machine } from '../machine.js'
-import type { Operator } from '../operator.js'
-import { revoke } from '../workloads.js'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { KV, MAINTENANCE } from '../client.ts'
+import { DATA_DIR } from '../disks.ts'
+import { execute, prefix, remove } from '../kv.ts'
+import { keyValueOf } from '../ledger.ts'
+import type { Machine } from '../machine.ts'
+import type { Operator } from '../operator.ts'
+import { revoke } from '../workloads.ts'
 
 /** Deletes what the error allows to delete, and enlarges the disks if there is nothing. */
 export async function enlargeDisks({ world }: Operator, machine: Machine): Promise<void> {

@@ -11,8 +11,8 @@ import type {
   WatchFilter,
   WatchMessage,
   WatchSegment,
-} from '../history.js'
-import { tombstone, Truth, type Change } from './truth.js'
+} from '../history.ts'
+import { tombstone, Truth, type Change } from './truth.ts'
 
 /** Changes by revision, from 2 on: `a=1` puts, `-a` deletes; several in one revision are separated by spaces. */
 export const changesOf = (...revisions: readonly string[]): Change[] => {

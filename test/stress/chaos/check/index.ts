@@ -1,12 +1,12 @@
 // Runs all checkers on one run.
-import type { History } from '../history.js'
-import { checkHashes, checkSameHistory, type MemberHash } from './members.js'
-import { checkMembersGoForward, checkNotFromTheFuture, checkRealTime, countStaleReads } from './order.js'
-import { placeOperations } from './place.js'
-import { checkTimes, longestWriteGap, slowestWrite, type RoundTimes, type TimeLimits } from './timing.js'
-import { checkTruth, Truth, type Change } from './truth.js'
-import type { Violation } from './violation.js'
-import { checkWatches } from './watch.js'
+import type { History } from '../history.ts'
+import { checkHashes, checkSameHistory, type MemberHash } from './members.ts'
+import { checkMembersGoForward, checkNotFromTheFuture, checkRealTime, countStaleReads } from './order.ts'
+import { placeOperations } from './place.ts'
+import { checkTimes, longestWriteGap, slowestWrite, type RoundTimes, type TimeLimits } from './timing.ts'
+import { checkTruth, Truth, type Change } from './truth.ts'
+import type { Violation } from './violation.ts'
+import { checkWatches } from './watch.ts'
 
 export interface Finish {
   /** Events of the final watch from revision 1 on every member; the first member's are the ground truth. */

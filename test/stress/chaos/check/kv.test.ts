@@ -2,12 +2,12 @@
 //
 // Runs: quick
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { HandMade } from './hand-made.js'
-import { checkMembersGoForward, checkNotFromTheFuture, checkRealTime, countStaleReads } from './order.js'
-import { placeOperations } from './place.js'
-import { checkTruth, type Change } from './truth.js'
-import type { Rule, Violation } from './violation.js'
+import { matches } from '#support/match.ts'
+import { HandMade } from './hand-made.ts'
+import { checkMembersGoForward, checkNotFromTheFuture, checkRealTime, countStaleReads } from './order.ts'
+import { placeOperations } from './place.ts'
+import { checkTruth, type Change } from './truth.ts'
+import type { Rule, Violation } from './violation.ts'
 
 const AB = { key: 'a', end: 'c' }
 

@@ -2,11 +2,11 @@
 //
 // Runs: quick
 import t from 'tap'
-import { matches } from '#support/match.js'
-import { HandMade, changesOf } from './hand-made.js'
-import { judge } from './index.js'
-import { checkHashes, checkSameHistory } from './members.js'
-import { checkTimes, longestWriteGap, percentile, type RoundTimes } from './timing.js'
+import { matches } from '#support/match.ts'
+import { HandMade, changesOf } from './hand-made.ts'
+import { judge } from './index.ts'
+import { checkHashes, checkSameHistory } from './members.ts'
+import { checkTimes, longestWriteGap, percentile, type RoundTimes } from './timing.ts'
 
 const hash = { member: 'm1', revision: 9, hash: 77, compactRevision: 3 }
 

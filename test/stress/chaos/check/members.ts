@@ -1,6 +1,6 @@
 // Checks that all members agree after the faults.
-import { describeChanges, sameChanges, type Change } from './truth.js'
-import { violation, type Violation } from './violation.js'
+import { describeChanges, sameChanges, type Change } from './truth.ts'
+import { violation, type Violation } from './violation.ts'
 
 export interface MemberHash {
   readonly member: string

@@ -4,9 +4,9 @@
 // returned before another was called comes first) and explains all responses. Positions already explain the responses,
 // so it remains to check that no operation comes after one that was called after it returned. Within one revision the
 // write comes first, then its readers; readers of one revision may be put in any order.
-import { describeOperation, isWriteRequest } from '../history.js'
-import type { Placed } from './place.js'
-import { violation, type Rule, type Violation } from './violation.js'
+import { describeOperation, isWriteRequest } from '../history.ts'
+import type { Placed } from './place.ts'
+import { violation, type Rule, type Violation } from './violation.ts'
 
 /** Maximum of reports of each kind, since one broken invariant affects many operations. */
 const REPORTED_MAX = 20

@@ -6,9 +6,9 @@
 // began before everything later in the order had returned is good for a deletion, and that bound only grows with the
 // revision: taking the earliest call leaves no other deletion worse off, as long as the ranges of
 // deletes are equal or disjoint.)
-import { describeOperation, isWriteRequest, type KvResponse, type Operation } from '../history.js'
-import { describeAnswer, describeChanges, sameAnswer, sameChanges, type Truth } from './truth.js'
-import { violation, type Violation } from './violation.js'
+import { describeOperation, isWriteRequest, type KvResponse, type Operation } from '../history.ts'
+import { describeAnswer, describeChanges, sameAnswer, sameChanges, type Truth } from './truth.ts'
+import { violation, type Violation } from './violation.ts'
 
 export interface Placed {
   readonly operation: Operation

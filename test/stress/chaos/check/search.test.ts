@@ -2,13 +2,13 @@
 //
 // Runs: quick
 import t from 'tap'
-import { seededRandom, type SeededRandom } from '#support/base.js'
-import type { Operation } from '../history.js'
-import { HandMade, type Interval } from './hand-made.js'
-import { checkRealTime } from './order.js'
-import { placeOperations } from './place.js'
-import { isLinearizable } from './search.js'
-import { checkTruth } from './truth.js'
+import { seededRandom, type SeededRandom } from '#support/base.ts'
+import type { Operation } from '../history.ts'
+import { HandMade, type Interval } from './hand-made.ts'
+import { checkRealTime } from './order.ts'
+import { placeOperations } from './place.ts'
+import { isLinearizable } from './search.ts'
+import { checkTruth } from './truth.ts'
 
 const HISTORIES = 3000
 const OPERATIONS_MAX = 7

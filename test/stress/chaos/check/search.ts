@@ -1,6 +1,6 @@
 // Checks linearizability by trying every order: slow, simple, and independent of place.ts and order.ts, which it tests.
-import { describeRequest, inRange, type Action, type KeyValue, type Operation, type Request } from '../history.js'
-import type { Change } from './truth.js'
+import { describeRequest, inRange, type Action, type KeyValue, type Operation, type Request } from '../history.ts'
+import type { Change } from './truth.ts'
 
 interface State {
   readonly revision: number

@@ -1,7 +1,7 @@
 // Measures durations and compares them with limits.
-import type { Operation } from '../history.js'
-import { isWriteRequest } from '../history.js'
-import { violation, type Violation } from './violation.js'
+import type { Operation } from '../history.ts'
+import { isWriteRequest } from '../history.ts'
+import { violation, type Violation } from './violation.ts'
 
 export interface RoundTimes {
   readonly round: number

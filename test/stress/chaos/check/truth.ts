@@ -8,8 +8,8 @@ import {
   type KeyValue,
   type Request,
   type Result,
-} from '../history.js'
-import { violation, type Violation } from './violation.js'
+} from '../history.ts'
+import { violation, type Violation } from './violation.ts'
 
 /** An empty store is at revision 1; the first change makes revision 2. */
 export const FIRST_REVISION = 1

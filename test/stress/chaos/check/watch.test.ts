@@ -2,11 +2,11 @@
 //
 // Runs: quick
 import t from 'tap'
-import type { WatchMessage } from '../history.js'
-import { HandMade, message } from './hand-made.js'
-import type { Change } from './truth.js'
-import type { Rule } from './violation.js'
-import { checkWatches } from './watch.js'
+import type { WatchMessage } from '../history.ts'
+import { HandMade, message } from './hand-made.ts'
+import type { Change } from './truth.ts'
+import type { Rule } from './violation.ts'
+import { checkWatches } from './watch.ts'
 
 const store = (): HandMade => new HandMade('a=1', 'a=2', 'b=3 c=3', '-a', 'a=5')
 const [a2, a3, b4, c4, minusA5, a6] = store().changes as [Change, Change, Change, Change, Change, Change]

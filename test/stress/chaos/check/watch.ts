@@ -1,8 +1,8 @@
 // Compares watches with the ground truth: they must be ordered, unique, atomic, reliable, resumable, bookmarkable, and
 // correct in content.
-import { inRange, type WatchEvent, type WatchFilter, type WatchMessage, type WatchSegment } from '../history.js'
-import { describeKv, sameKv, type Change, type Truth } from './truth.js'
-import { violation, type Rule, type Violation } from './violation.js'
+import { inRange, type WatchEvent, type WatchFilter, type WatchMessage, type WatchSegment } from '../history.ts'
+import { describeKv, sameKv, type Change, type Truth } from './truth.ts'
+import { violation, type Rule, type Violation } from './violation.ts'
 
 /** Further errors of a broken stream add no information. */
 const REPORTED_MAX_PER_SEGMENT = 5

@@ -2,15 +2,15 @@
 // eslint-disable-next-line no-restricted-syntax -- the token must differ between clusters of one seed
 import { randomBytes } from 'node:crypto'
 import { mkdirSync, readFileSync } from 'node:fs'
-import type { SeededRandom } from '#support/base.js'
-import type { Exit } from '../../../support/child.js'
-import { Cluster, type ClusterMember, freeAddress } from '../../../support/cluster.js'
-import { type StatusResponse } from '../../../support/messages.js'
-import { storageEnvironment } from '../../../support/object-storage.js'
-import { HANG_MS, waitFor } from '../../../support/wait.js'
-import { WITNESS_FLAG, waitProtected } from '../../../support/witness.js'
-import type { ReferenceVersion } from '../../../support/reference-etcd.js'
-import { Network } from './network.js'
+import type { SeededRandom } from '#support/base.ts'
+import type { Exit } from '../../../support/child.ts'
+import { Cluster, type ClusterMember, freeAddress } from '../../../support/cluster.ts'
+import { type StatusResponse } from '../../../support/messages.ts'
+import { storageEnvironment } from '../../../support/object-storage.ts'
+import { HANG_MS, waitFor } from '../../../support/wait.ts'
+import { WITNESS_FLAG, waitProtected } from '../../../support/witness.ts'
+import type { ReferenceVersion } from '../../../support/reference-etcd.ts'
+import { Network } from './network.ts'
 
 const HEARTBEAT_MS = 100
 export const ELECTION_TIMEOUT_MS = 1000

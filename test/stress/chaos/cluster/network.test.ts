@@ -1,11 +1,11 @@
 // The proxied network: identifies dialers, and applies a link's condition in each direction.
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
 import t from 'tap'
-import { seededRandom } from '#support/base.js'
-import { matches } from '#support/match.js'
-import { waitFor } from '../../../support/wait.js'
-import { Network } from './network.js'
-import { inodeOf } from './socket-owner.js'
+import { seededRandom } from '#support/base.ts'
+import { matches } from '#support/match.ts'
+import { waitFor } from '../../../support/wait.ts'
+import { Network } from './network.ts'
+import { inodeOf } from './socket-owner.ts'
 
 interface End {
   readonly socket: Socket

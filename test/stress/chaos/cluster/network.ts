@@ -3,9 +3,9 @@
 // (socket-owner.ts). A link is one direction between two members: the bytes from one to the other on all connections,
 // whichever member opened them.
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net'
-import type { SeededRandom } from '#support/base.js'
-import { OPEN, passes, Pipe, type Condition } from './pipe.js'
-import { SocketOwners } from './socket-owner.js'
+import type { SeededRandom } from '#support/base.ts'
+import { OPEN, passes, Pipe, type Condition } from './pipe.ts'
+import { SocketOwners } from './socket-owner.ts'
 
 interface Proxy {
   readonly server: Server

@@ -1,6 +1,6 @@
 // One direction of a proxied connection: forwards bytes from one socket to another as the link's condition allows.
 import type { Socket } from 'node:net'
-import type { SeededRandom } from '#support/base.js'
+import type { SeededRandom } from '#support/base.ts'
 
 export type Condition =
   | { readonly kind: 'open' }

@@ -1,7 +1,7 @@
 // The interface of faults: each disturbs a cluster under load, and heals everything at its end.
-import type { SeededRandom } from '#support/base.js'
-import type { Violation } from '../check/violation.js'
-import type { ChaosCluster } from '../cluster/cluster.js'
+import type { SeededRandom } from '#support/base.ts'
+import type { Violation } from '../check/violation.ts'
+import type { ChaosCluster } from '../cluster/cluster.ts'
 
 export interface FaultContext {
   readonly cluster: ChaosCluster

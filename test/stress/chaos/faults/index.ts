@@ -1,11 +1,11 @@
 // All faults by name.
-import { type Fault, fits } from './fault.js'
-import * as links from './links.js'
-import * as membership from './membership.js'
-import * as processes from './processes.js'
-import * as witness from './witness.js'
+import { type Fault, fits } from './fault.ts'
+import * as links from './links.ts'
+import * as membership from './membership.ts'
+import * as processes from './processes.ts'
+import * as witness from './witness.ts'
 
-export { type Fault, fits } from './fault.js'
+export { type Fault, fits } from './fault.ts'
 
 /** Runs the faults one after the other, one per round. */
 export const inTurn = (name: string, faults: readonly Fault[]): Fault => {

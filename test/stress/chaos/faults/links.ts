@@ -1,11 +1,11 @@
 // Faults of the network between members.
-import type { ClusterMember } from '../../../support/cluster.js'
-import { delay } from '../../../support/wait.js'
-import { violation } from '../check/violation.js'
-import { ELECTION_TIMEOUT_MS, type ChaosCluster } from '../cluster/cluster.js'
-import type { Condition } from '../cluster/pipe.js'
-import { between, type Fault, type FaultContext, type Marks } from './fault.js'
-import { mustLead } from './processes.js'
+import type { ClusterMember } from '../../../support/cluster.ts'
+import { delay } from '../../../support/wait.ts'
+import { violation } from '../check/violation.ts'
+import { ELECTION_TIMEOUT_MS, type ChaosCluster } from '../cluster/cluster.ts'
+import type { Condition } from '../cluster/pipe.ts'
+import { between, type Fault, type FaultContext, type Marks } from './fault.ts'
+import { mustLead } from './processes.ts'
 
 /** The two kinds of dead links: packets are resent when it heals, or connections are lost. */
 export const dead = ({ random }: FaultContext): Condition => ({ kind: random.pick(['hold', 'drop']) })

@@ -1,8 +1,8 @@
 // Faults of processes: killed, paused, or stopped gracefully.
-import type { ClusterMember } from '../../../support/cluster.js'
-import { delay, waitFor } from '../../../support/wait.js'
-import type { ChaosCluster } from '../cluster/cluster.js'
-import { between, type Fault, type FaultContext, type Marks } from './fault.js'
+import type { ClusterMember } from '../../../support/cluster.ts'
+import { delay, waitFor } from '../../../support/wait.ts'
+import type { ChaosCluster } from '../cluster/cluster.ts'
+import { between, type Fault, type FaultContext, type Marks } from './fault.ts'
 
 export const killMember: Fault = {
   name: 'kill-member',

@@ -1,12 +1,12 @@
 // Faults of a pair with a witness: cut links to its bucket, and a second failure before the pair is protected again.
-import type { ClusterMember } from '../../../support/cluster.js'
-import { delay, waitFor } from '../../../support/wait.js'
-import { waitForWitness, witnessOf } from '../../../support/witness.js'
-import { violation } from '../check/violation.js'
-import { BUCKET_HOST, ELECTION_TIMEOUT_MS } from '../cluster/cluster.js'
-import { between, type Fault, type FaultContext } from './fault.js'
-import { dead } from './links.js'
-import { mustLead } from './processes.js'
+import type { ClusterMember } from '../../../support/cluster.ts'
+import { delay, waitFor } from '../../../support/wait.ts'
+import { waitForWitness, witnessOf } from '../../../support/witness.ts'
+import { violation } from '../check/violation.ts'
+import { BUCKET_HOST, ELECTION_TIMEOUT_MS } from '../cluster/cluster.ts'
+import { between, type Fault, type FaultContext } from './fault.ts'
+import { dead } from './links.ts'
+import { mustLead } from './processes.ts'
 
 /** Longer than a follower waits before it claims. */
 const STALE_MS = 3 * ELECTION_TIMEOUT_MS

@@ -1,8 +1,8 @@
 // Test support for this directory: calls that record their responses, and a small member over
 // a map of keys. The member keeps every old version of a key, so that old revisions can be read.
 
-import { type Index, type Key, type LeaseId, type MemberId, NO_MEMBER, type Term, keyOf } from '#src/base/index.js'
-import { type Caller, type CancelCause, MEMBER, type Status, type StreamCall, type UnaryCall } from '#src/env/index.js'
+import { type Index, type Key, type LeaseId, type MemberId, NO_MEMBER, type Term, keyOf } from '#src/base/index.ts'
+import { type Caller, type CancelCause, MEMBER, type Status, type StreamCall, type UnaryCall } from '#src/env/index.ts'
 import type {
   MemberAuthApi,
   MemberClusterApi,
@@ -23,9 +23,9 @@ import type {
   ClientSnapshotBlob,
   WatchRequests,
   WatchSink,
-} from '#src/member/index.js'
-import { RenewalBacklog } from '#src/member/leases/renewal-backlog.js'
-import { errors, etcdserverpb, mvccpb } from '#src/proto/index.js'
+} from '#src/member/index.ts'
+import { RenewalBacklog } from '#src/member/leases/renewal-backlog.ts'
+import { errors, etcdserverpb, mvccpb } from '#src/proto/index.ts'
 
 export const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1')
 

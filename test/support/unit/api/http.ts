@@ -3,7 +3,7 @@
 import { type IncomingMessage, createServer, request as httpRequest } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { Test } from 'tap'
-import type { HttpHandler } from '#src/api/http/http-handler.js'
+import type { HttpHandler } from '#src/api/http/http-handler.ts'
 
 interface TestResponse {
   readonly status: number

@@ -1,7 +1,7 @@
 // Test support: a source that records how it is used, and a reader of sources.
 
-import { SourceReader } from '#src/api/invoker/index.js'
-import { type BlockGenerator, type MessageSource, createMessageSource, type Status, Wakeup } from '#src/env/index.js'
+import { SourceReader } from '#src/api/invoker/index.ts'
+import { type BlockGenerator, type MessageSource, createMessageSource, type Status, Wakeup } from '#src/env/index.ts'
 
 export class ProbeSource implements MessageSource {
   readonly sizeBytes: number

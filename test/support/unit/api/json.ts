@@ -2,7 +2,7 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { type Socket, connect, createServer } from 'node:net'
-import { Invoker } from '#src/api/invoker/index.js'
+import { Invoker } from '#src/api/invoker/index.ts'
 import {
   type CancelCause,
   type Clock,
@@ -14,9 +14,9 @@ import {
   type UnaryCall,
   streamMethod,
   unaryMethod,
-} from '#src/env/index.js'
-import { etcdserverpb, v3lockpb } from '#src/proto/index.js'
-import { Gateway } from '#src/api/json/gateway.js'
+} from '#src/env/index.ts'
+import { etcdserverpb, v3lockpb } from '#src/proto/index.ts'
+import { Gateway } from '#src/api/json/gateway.ts'
 
 export interface ReceivedPut {
   readonly key: string

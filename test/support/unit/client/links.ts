@@ -1,8 +1,8 @@
 // For tests: members behind links that respond, hang or refuse as the test says, on a clock that the test moves.
 
-import { HandClock } from '../env.js'
-import { etcdserverpb } from '#src/proto/index.js'
-import { LinkedClient } from '#src/client/etcd-client.js'
+import { HandClock } from '../env.ts'
+import { etcdserverpb } from '#src/proto/index.ts'
+import { LinkedClient } from '#src/client/etcd-client.ts'
 import {
   type Link,
   type LinkOptions,
@@ -10,8 +10,8 @@ import {
   NotSent,
   type ServiceName,
   etcdErrorFromCode,
-} from '#src/client/link/link.js'
-import { ServerChannel } from '#src/client/channel/channel.js'
+} from '#src/client/link/link.ts'
+import { ServerChannel } from '#src/client/channel/channel.ts'
 
 const CANCELED = 1
 

@@ -1,7 +1,7 @@
 // Test support for this directory: a state machine on any backend, short forms of requests, and responses in a
 // comparable form.
 
-import { AuthStore, type TokenGrant } from '#src/core/auth/index.js'
+import { AuthStore, type TokenGrant } from '#src/core/auth/index.ts'
 import {
   EMPTY_BYTES,
   type Index,
@@ -11,7 +11,7 @@ import {
   NO_LEASE,
   NO_TERM,
   type Term,
-} from '#src/base/index.js'
+} from '#src/base/index.ts'
 import {
   type Backend,
   type BackendRow,
@@ -21,17 +21,17 @@ import {
   type Logger,
   noMetrics,
   silentLogger,
-} from '#src/env/index.js'
-import { Lessor } from '#src/core/lease/index.js'
-import { OPEN_END, RangeQuery, Store, runStepsToEnd, scanRevisions } from '#src/core/mvcc/index.js'
-import { authpb, etcdserverpb, mvccpb, raftpb } from '#src/proto/index.js'
-import { NO_TOKENS } from '#src/core/apply/auth-requests.js'
-import { AlarmSet } from '#src/core/apply/alarms.js'
-import { RowBuffer, collectBatch, readAppliedPoint } from '#src/core/apply/applied-point.js'
-import type { ConfigDecision } from '#src/core/apply/config-changes.js'
-import { Membership } from '#src/core/apply/membership.js'
-import type { ApplyOutcome } from '#src/core/apply/outcome.js'
-import { StateMachine } from '#src/core/apply/state-machine.js'
+} from '#src/env/index.ts'
+import { Lessor } from '#src/core/lease/index.ts'
+import { OPEN_END, RangeQuery, Store, runStepsToEnd, scanRevisions } from '#src/core/mvcc/index.ts'
+import { authpb, etcdserverpb, mvccpb, raftpb } from '#src/proto/index.ts'
+import { NO_TOKENS } from '#src/core/apply/auth-requests.ts'
+import { AlarmSet } from '#src/core/apply/alarms.ts'
+import { RowBuffer, collectBatch, readAppliedPoint } from '#src/core/apply/applied-point.ts'
+import type { ConfigDecision } from '#src/core/apply/config-changes.ts'
+import { Membership } from '#src/core/apply/membership.ts'
+import type { ApplyOutcome } from '#src/core/apply/outcome.ts'
+import { StateMachine } from '#src/core/apply/state-machine.ts'
 
 export const MIN_TTL_SECONDS = 5
 

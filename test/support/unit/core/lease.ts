@@ -1,8 +1,8 @@
 // Rows in memory, counted metrics and reproducible random numbers, for the tests of this directory.
 
-import type { Key, LeaseId } from '#src/base/index.js'
-import type { Bucket, Metrics, RowSink } from '#src/env/index.js'
-import type { Lessor } from '#src/core/lease/lessor.js'
+import type { Key, LeaseId } from '#src/base/index.ts'
+import type { Bucket, Metrics, RowSink } from '#src/env/index.ts'
+import type { Lessor } from '#src/core/lease/lessor.ts'
 
 /** Runs steps without a pause. */
 export function resultOf<T>(steps: Generator<undefined, T, undefined>): T {

@@ -1,8 +1,8 @@
 /* eslint-disable no-restricted-syntax -- turns of the real event loop, for tests only */
 // Test doubles: a backend in memory that can stop at any batch, random numbers from a seed.
 
-import { quickClock } from '../env.js'
-import { copyBytes, invariant, type Key, keyOf } from '#src/base/index.js'
+import { quickClock } from '../env.ts'
+import { copyBytes, invariant, type Key, keyOf } from '#src/base/index.ts'
 import {
   type Backend,
   type BackendRow,
@@ -12,15 +12,15 @@ import {
   BUCKETS,
   type RowSink,
   silentLogger,
-} from '#src/env/index.js'
-import { etcdserverpb, pairTagOf } from '#src/proto/index.js'
-import { fieldBytes } from '#src/core/mvcc/read/pair-batch.js'
-import type { PinnedView } from '#src/core/mvcc/read/pinned-view.js'
-import type { RangeQuery, RangeResult } from '#src/core/mvcc/read/range.js'
-import type { IndexRebuilder } from '#src/core/mvcc/index-rebuilder.js'
-import { runStepsToEnd, type Steps } from '#src/core/mvcc/slices.js'
-import { Store, type StoreOptions } from '#src/core/mvcc/store.js'
-import type { WriteTxn } from '#src/core/mvcc/write-txn.js'
+} from '#src/env/index.ts'
+import { etcdserverpb, pairTagOf } from '#src/proto/index.ts'
+import { fieldBytes } from '#src/core/mvcc/read/pair-batch.ts'
+import type { PinnedView } from '#src/core/mvcc/read/pinned-view.ts'
+import type { RangeQuery, RangeResult } from '#src/core/mvcc/read/range.ts'
+import type { IndexRebuilder } from '#src/core/mvcc/index-rebuilder.ts'
+import { runStepsToEnd, type Steps } from '#src/core/mvcc/slices.ts'
+import { Store, type StoreOptions } from '#src/core/mvcc/store.ts'
+import type { WriteTxn } from '#src/core/mvcc/write-txn.ts'
 
 /** Rows by bucket and latin1 key. Keeps every written batch, so that a crash can return to any of them. */
 export class MemoryBackend implements Backend {

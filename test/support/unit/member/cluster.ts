@@ -1,15 +1,15 @@
 // A leader for tests of the changes that it makes by itself. Its changes are applied at once.
 
-import { Membership } from '#src/core/apply/index.js'
-import { type MemberId, hexId } from '#src/base/index.js'
-import type { EventHistory } from '#src/env/index.js'
-import { HandClock } from '../env.js'
-import { type MemberRecord, decodeMemberJson, errors, raftpb } from '#src/proto/index.js'
-import { LogLines } from '../member.js'
-import type { PeerCredentials } from '#src/member/index.js'
-import { parseRemovalCause } from '#src/member/cluster/local-cluster-records.js'
-import type { ConfigProposals } from '#src/member/cluster/config-proposals.js'
-import { AutoMemberChanges } from '#src/member/cluster/auto-member-changes.js'
+import { Membership } from '#src/core/apply/index.ts'
+import { type MemberId, hexId } from '#src/base/index.ts'
+import type { EventHistory } from '#src/env/index.ts'
+import { HandClock } from '../env.ts'
+import { type MemberRecord, decodeMemberJson, errors, raftpb } from '#src/proto/index.ts'
+import { LogLines } from '../member.ts'
+import type { PeerCredentials } from '#src/member/index.ts'
+import { parseRemovalCause } from '#src/member/cluster/local-cluster-records.ts'
+import type { ConfigProposals } from '#src/member/cluster/config-proposals.ts'
+import { AutoMemberChanges } from '#src/member/cluster/auto-member-changes.ts'
 
 export const TRUSTED: PeerCredentials = { isTrusted: () => true, checkProof: async () => undefined }
 export const STRANGER: PeerCredentials = { isTrusted: () => false, checkProof: async () => errors.permissionDenied }

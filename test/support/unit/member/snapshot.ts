@@ -1,10 +1,10 @@
 // Test helpers for this directory and for crash tests: the two slots of a store in memory, and snapshots in wire
 // format.
 
-import { type ClusterId, type Index, index, term } from '#src/base/index.js'
-import type { Backend, BackendDirectories, BackendRow, BackendView, StoreDirectory } from '#src/env/index.js'
-import { raftpb } from '#src/proto/index.js'
-import { encodeRows } from '#src/member/snapshot/row-stream.js'
+import { type ClusterId, type Index, index, term } from '#src/base/index.ts'
+import type { Backend, BackendDirectories, BackendRow, BackendView, StoreDirectory } from '#src/env/index.ts'
+import { raftpb } from '#src/proto/index.ts'
+import { encodeRows } from '#src/member/snapshot/row-stream.ts'
 
 /** Keeps the rows of a slot after its backend is closed; `steps` lists the operations. */
 export class MemoryDirectories<B extends Backend> implements BackendDirectories {

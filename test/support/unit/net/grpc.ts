@@ -2,7 +2,7 @@
 
 import { EventEmitter } from 'node:events'
 import type { Socket } from 'node:net'
-import { Invoker } from '#src/api/invoker/index.js'
+import { Invoker } from '#src/api/invoker/index.ts'
 import {
   type CancelCause,
   type Codec,
@@ -11,15 +11,15 @@ import {
   type UnaryCall,
   streamMethod,
   unaryMethod,
-} from '#src/env/index.js'
-import { HandClock } from '../env.js'
-import type { GrpcServer, GrpcServerOptions } from '#src/net/grpc-server.js'
-import { HpackDecoder } from '#src/net/hpack/index.js'
-import { FRAME_HEAD_BYTES, Flag, FrameType, Setting } from '#src/net/http2/protocol.js'
-import { frame, hex, literal, setting, uint32 } from './http2.js'
-import { HTTP2_PREFACE } from '#src/net/sniff.js'
-import { framed, grpcOptions } from '../net.js'
-import { createGrpcServer } from '#src/net/grpc/server.js'
+} from '#src/env/index.ts'
+import { HandClock } from '../env.ts'
+import type { GrpcServer, GrpcServerOptions } from '#src/net/grpc-server.ts'
+import { HpackDecoder } from '#src/net/hpack/index.ts'
+import { FRAME_HEAD_BYTES, Flag, FrameType, Setting } from '#src/net/http2/protocol.ts'
+import { frame, hex, literal, setting, uint32 } from './http2.ts'
+import { HTTP2_PREFACE } from '#src/net/sniff.ts'
+import { framed, grpcOptions } from '../net.ts'
+import { createGrpcServer } from '#src/net/grpc/server.ts'
 
 export type Message = Uint8Array | MessageSource
 

@@ -1,17 +1,17 @@
 // Test support: a client that sends any frames, valid or not, and records the responses; and a server without gRPC.
 
 import { type Server, type Socket, connect, createServer } from 'node:net'
-import type { Clock } from '#src/env/index.js'
-import { HpackDecoder, PreparedField } from '#src/net/hpack/index.js'
-import { HTTP2_PREFACE } from '#src/net/sniff.js'
-import { Http2Connection } from '#src/net/http2/connection.js'
-import { HTTP2_LIMITS } from '#src/net/http2/limits.js'
-import { IoBatcher } from '#src/net/http2/output.js'
-import { FRAME_HEAD_BYTES, readUint31, readUint32, writeFrameHead, writeUint32 } from '#src/net/http2/protocol.js'
-import type { Http2Request } from '#src/net/http2/request.js'
-import type { Http2Stream } from '#src/net/http2/stream.js'
-import { HANG_MS } from '../hang.js'
-import { lacks } from '../host/platform.js'
+import type { Clock } from '#src/env/index.ts'
+import { HpackDecoder, PreparedField } from '#src/net/hpack/index.ts'
+import { HTTP2_PREFACE } from '#src/net/sniff.ts'
+import { Http2Connection } from '#src/net/http2/connection.ts'
+import { HTTP2_LIMITS } from '#src/net/http2/limits.ts'
+import { IoBatcher } from '#src/net/http2/output.ts'
+import { FRAME_HEAD_BYTES, readUint31, readUint32, writeFrameHead, writeUint32 } from '#src/net/http2/protocol.ts'
+import type { Http2Request } from '#src/net/http2/request.ts'
+import type { Http2Stream } from '#src/net/http2/stream.ts'
+import { HANG_MS } from '../hang.ts'
+import { lacks } from '../host/platform.ts'
 
 export const hex = (text: string): Buffer => Buffer.from(text.replaceAll(/\s/g, ''), 'hex')
 

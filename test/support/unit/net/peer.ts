@@ -1,8 +1,8 @@
 // Test support for this directory: members on loopback sockets, each with its own port, that record what they receive.
 
 import { createHash } from 'node:crypto'
-import { clusterId, index, memberId, term, type MemberId } from '#src/base/index.js'
-import { seededRandom, until } from '../base.js'
+import { clusterId, index, memberId, term, type MemberId } from '#src/base/index.ts'
+import { seededRandom, until } from '../base.ts'
 import {
   type LabelledMetrics,
   type LogFields,
@@ -10,16 +10,16 @@ import {
   type PeerReceiver,
   type Service,
   type IncomingSnapshotWriter,
-} from '#src/env/index.js'
-import { FAR_MS } from '../env.js'
-import { raftpb } from '#src/proto/index.js'
-import { listenSpecs } from '#src/net/address.js'
-import { ServicePort } from '#src/net/service-port.js'
-import { createGrpcServer } from '#src/net/grpc/index.js'
-import { grpcOptions, realClock } from '../net.js'
-import { PEER_LIMITS } from '#src/net/peer/limits.js'
-import { createPeerNetwork } from '#src/net/peer/network.js'
-import type { PeerNetworkOptions, RaftNetwork } from '#src/net/peer/options.js'
+} from '#src/env/index.ts'
+import { FAR_MS } from '../env.ts'
+import { raftpb } from '#src/proto/index.ts'
+import { listenSpecs } from '#src/net/address.ts'
+import { ServicePort } from '#src/net/service-port.ts'
+import { createGrpcServer } from '#src/net/grpc/index.ts'
+import { grpcOptions, realClock } from '../net.ts'
+import { PEER_LIMITS } from '#src/net/peer/limits.ts'
+import { createPeerNetwork } from '#src/net/peer/network.ts'
+import type { PeerNetworkOptions, RaftNetwork } from '#src/net/peer/options.ts'
 
 /** Metrics by `name{values}`; histograms count their observations. */
 export class TestMetrics implements LabelledMetrics {

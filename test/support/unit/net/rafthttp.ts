@@ -11,12 +11,12 @@ import {
 import { type Server as SecureServer, type ServerOptions, createServer as createSecureServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { TLSSocket } from 'node:tls'
-import { type MemberId, hexId, memberId } from '#src/base/index.js'
-import { raftpb } from '#src/proto/index.js'
-import { CLUSTER, type TestMember, startMember } from './peer.js'
-import { RecordReader } from '#src/net/rafthttp/records.js'
-import { type StreamEncoder, type StreamKind, encoderOf, parserOf } from '#src/net/rafthttp/stream-codecs.js'
-import { createPeerNetwork } from '#src/net/rafthttp/switch.js'
+import { type MemberId, hexId, memberId } from '#src/base/index.ts'
+import { raftpb } from '#src/proto/index.ts'
+import { CLUSTER, type TestMember, startMember } from './peer.ts'
+import { RecordReader } from '#src/net/rafthttp/records.ts'
+import { type StreamEncoder, type StreamKind, encoderOf, parserOf } from '#src/net/rafthttp/stream-codecs.ts'
+import { createPeerNetwork } from '#src/net/rafthttp/switch.ts'
 
 /** Starts a quorate member as servers do, with both protocols. */
 export const startSwitched = (id: number, overrides: Parameters<typeof startMember>[1] = {}): Promise<TestMember> =>

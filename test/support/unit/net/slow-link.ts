@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, type Server, type Socket, connect, createServer } from 'node:net'
 import type { Test } from 'tap'
-import type { HandClock } from '../env.js'
+import type { HandClock } from '../env.ts'
 
 const STEP_MS = 200
 /** Round trips after which bytes have crossed the relay, and their reply has come back. */

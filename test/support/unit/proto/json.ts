@@ -1,8 +1,8 @@
 // Test support: the JSON codecs of the gateway's methods by the names of their message types.
 
-import type { SeededRandom } from '../base.js'
-import { type Suite, loadSuite } from '../proto.js'
-import { type JsonCodec, JsonReader, type JsonValue, gatewayRoutes } from '#src/proto/json/index.js'
+import type { SeededRandom } from '../base.ts'
+import { type Suite, loadSuite } from '../proto.ts'
+import { type JsonCodec, JsonReader, type JsonValue, gatewayRoutes } from '#src/proto/json/index.ts'
 
 export interface JsonSuite extends Suite {
   readonly codecs: ReadonlyMap<string, JsonCodec<unknown>>

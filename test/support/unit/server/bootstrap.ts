@@ -1,11 +1,11 @@
 // Flags and disk states for the tests of the plan.
 
-import { NO_MEMBER, clusterId, index } from '#src/base/index.js'
-import { StoreFileCorrupt } from '#src/env/index.js'
-import { BboltCorrupt, NO_ROW_TOTALS, WalCorrupt } from '#src/storage/index.js'
-import type { StartSettings } from '#src/server/bootstrap/plan.js'
-import type { ReplacementRecord } from '#src/server/bootstrap/replacement-record.js'
-import type { DirectorySurvey } from '#src/server/bootstrap/survey.js'
+import { NO_MEMBER, clusterId, index } from '#src/base/index.ts'
+import { StoreFileCorrupt } from '#src/env/index.ts'
+import { BboltCorrupt, NO_ROW_TOTALS, WalCorrupt } from '#src/storage/index.ts'
+import type { StartSettings } from '#src/server/bootstrap/plan.ts'
+import type { ReplacementRecord } from '#src/server/bootstrap/replacement-record.ts'
+import type { DirectorySurvey } from '#src/server/bootstrap/survey.ts'
 
 const NOW_MS = 1e12
 

@@ -1,7 +1,7 @@
 // Helpers of this directory's tests.
 
-import { type Platform, UNKNOWN_PLATFORM, loadConfig } from '#src/server/config/load-config.js'
-import type { ConfigOutcome, ExitOutcome, DeferredLogLine, RunOutcome } from '#src/server/config/outcome.js'
+import { type Platform, UNKNOWN_PLATFORM, loadConfig } from '#src/server/config/load-config.ts'
+import type { ConfigOutcome, ExitOutcome, DeferredLogLine, RunOutcome } from '#src/server/config/outcome.ts'
 
 const noFiles = (path: string): Uint8Array => {
   throw new Error(`open ${path}: no such file or directory`)

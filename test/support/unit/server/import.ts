@@ -1,8 +1,8 @@
 // Builds a data directory like etcd's.
 
-import type { ClusterId, MemberId } from '#src/base/index.js'
-import { index, term } from '#src/base/index.js'
-import { BUCKETS, type Bucket, type FileSystem, type LogEntry, silentLogger } from '#src/env/index.js'
+import type { ClusterId, MemberId } from '#src/base/index.ts'
+import { index, term } from '#src/base/index.ts'
+import { BUCKETS, type Bucket, type FileSystem, type LogEntry, silentLogger } from '#src/env/index.ts'
 import {
   type BucketRows,
   type LeafRow,
@@ -10,8 +10,8 @@ import {
   encodeMetaRows,
   planDatabase,
   writeDatabase,
-} from '#src/storage/index.js'
-import type { EtcdDirectory } from '#src/server/import/original.js'
+} from '#src/storage/index.ts'
+import type { EtcdDirectory } from '#src/server/import/original.ts'
 
 export type Rows = Partial<Record<Bucket, readonly LeafRow[]>>
 

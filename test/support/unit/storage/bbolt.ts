@@ -1,11 +1,11 @@
 // Test support: databases in memory, created by the writer, and a second, minimal reader.
 
-import { equalBytes } from '#src/base/index.js'
-import { type Meta, toDataView } from '#src/storage/bbolt/format.js'
-import type { LeafRow } from '#src/storage/bbolt/page.js'
-import { type BucketRows, planDatabase } from '#src/storage/bbolt/plan.js'
-import type { BboltReader } from '#src/storage/bbolt/reader.js'
-import { writeDatabase } from '#src/storage/bbolt/writer.js'
+import { equalBytes } from '#src/base/index.ts'
+import { type Meta, toDataView } from '#src/storage/bbolt/format.ts'
+import type { LeafRow } from '#src/storage/bbolt/page.ts'
+import { type BucketRows, planDatabase } from '#src/storage/bbolt/plan.ts'
+import type { BboltReader } from '#src/storage/bbolt/reader.ts'
+import { writeDatabase } from '#src/storage/bbolt/writer.ts'
 
 /** Rows by bucket, in order. */
 export type Content = readonly (readonly [name: string, rows: readonly LeafRow[]])[]

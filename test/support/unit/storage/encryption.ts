@@ -1,7 +1,7 @@
 // Keys for tests.
 
 import { createHash } from 'node:crypto'
-import type { SecretKey } from '#src/storage/encryption/cipher.js'
+import type { SecretKey } from '#src/storage/encryption/cipher.ts'
 
 /** Returns the same key for the same `seed`. */
 export const testKey = (id: string, seed = id): SecretKey => ({

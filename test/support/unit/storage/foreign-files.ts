@@ -1,8 +1,8 @@
 // Files of an operator, with names close to those of a member or an archive. Nothing may change them.
 
 import { dirname } from 'node:path'
-import type { FileSystem } from '#src/env/index.js'
-import type { EtcdDirectory } from '#src/server/import/original.js'
+import type { FileSystem } from '#src/env/index.ts'
+import type { EtcdDirectory } from '#src/server/import/original.ts'
 
 const ZEROS = '0'.repeat(16)
 const ANYWHERE = ['etcd.keys', 'notes.broken', 'disk.damaged/db']

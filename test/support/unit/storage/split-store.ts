@@ -2,8 +2,8 @@
 // one begins with that user. The next opening makes a fourth table in level 0, so LevelDB compacts at once, and takes
 // only the first of the two.
 import { ClassicLevel } from 'classic-level'
-import { seededRandom } from '#support/base.js'
-import type { RowSource } from '#src/env/index.js'
+import { seededRandom } from '#support/base.ts'
+import type { RowSource } from '#src/env/index.ts'
 
 /** Byte of the bucket `authUsers`. */
 const USERS = 3

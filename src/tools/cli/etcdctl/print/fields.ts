@@ -1,8 +1,8 @@
 // `-w fields`: one line `"Name" : value` for each field.
 
-import { hexId } from '../../../../base/index.js'
-import { authpb, decodeKeyValue, etcdserverpb as pb } from '../../../../proto/index.js'
-import { quoteBytes } from '../go-text.js'
+import { hexId } from '../../../../base/index.ts'
+import { authpb, decodeKeyValue, etcdserverpb as pb } from '../../../../proto/index.ts'
+import { quoteBytes } from '../go-text.ts'
 import {
   type HasResponseHeader,
   type Lines,
@@ -12,7 +12,7 @@ import {
   leaseText,
   enumValueName,
   eventTypeText,
-} from './result.js'
+} from './result.ts'
 
 type Value = string | number | bigint | boolean
 

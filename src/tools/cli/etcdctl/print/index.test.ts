@@ -1,7 +1,7 @@
 import t from 'tap'
-import { etcdserverpb as pb, messageOf, mvccpb } from '../../../../proto/index.js'
-import { chunksOf, printerOf } from './index.js'
-import type { PrinterOutput } from './result.js'
+import { etcdserverpb as pb, messageOf, mvccpb } from '../../../../proto/index.ts'
+import { chunksOf, printerOf } from './index.ts'
+import type { PrinterOutput } from './result.ts'
 
 const { methods } = pb.KVService
 const OPTIONS = { isHex: false, isEscaped: false }

@@ -1,13 +1,13 @@
 // Prints results in the format of `--write-out`.
 
-import { encodeLosslessText } from '../../../../proto/index.js'
-import { CommandFailed, Exit } from '../../common/run.js'
-import { fields } from './fields.js'
-import { json } from './json.js'
-import { protobuf } from './protobuf.js'
-import { type PrintOptions, type PrinterOutput, type Printer, type PrintableResults, lazyFlatMap } from './result.js'
-import { simple } from './simple.js'
-import { table } from './table.js'
+import { encodeLosslessText } from '../../../../proto/index.ts'
+import { CommandFailed, Exit } from '../../common/run.ts'
+import { fields } from './fields.ts'
+import { json } from './json.ts'
+import { protobuf } from './protobuf.ts'
+import { type PrintOptions, type PrinterOutput, type Printer, type PrintableResults, lazyFlatMap } from './result.ts'
+import { simple } from './simple.ts'
+import { table } from './table.ts'
 
 const PRINTERS: Readonly<Record<string, Printer>> = { fields, json, protobuf, simple, table }
 const LINE_END = Buffer.from('\n')

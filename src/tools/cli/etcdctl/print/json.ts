@@ -1,7 +1,7 @@
 // `-w json`: what Go's encoding/json makes of etcd's structures.
 
-import { bufferOf, hexId } from '../../../../base/index.js'
-import { decodeKeyValue, etcdserverpb as pb } from '../../../../proto/index.js'
+import { bufferOf, hexId } from '../../../../base/index.ts'
+import { decodeKeyValue, etcdserverpb as pb } from '../../../../proto/index.ts'
 import {
   type HasResponseHeader,
   type PrintOptions,
@@ -9,7 +9,7 @@ import {
   type Printer,
   lazyFlatMap,
   eventsOf,
-} from './result.js'
+} from './result.ts'
 
 /** Names of messages' fields in JSON, where they differ from ours. Those of a header are all in snake case. */
 const NAMES: Readonly<Record<string, string>> = {

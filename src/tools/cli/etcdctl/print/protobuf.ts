@@ -1,7 +1,7 @@
 // `-w protobuf`: responses as they are on the wire.
 
-import { etcdserverpb as pb, messageOf } from '../../../../proto/index.js'
-import type { HasResponseHeader, Printer, Reply } from './result.js'
+import { etcdserverpb as pb, messageOf } from '../../../../proto/index.ts'
+import type { HasResponseHeader, Printer, Reply } from './result.ts'
 
 const message = <Response>({ response, codec }: Reply<Response>): Uint8Array => codec.encode(response)
 

@@ -1,8 +1,8 @@
 // The results that commands pass to a printer. Strings may carry bytes that are not UTF-8 (see `decodeLosslessText`),
 // so any key is printed unchanged.
 
-import type { Codec } from '../../../../env/index.js'
-import { type etcdserverpb as pb, mvccpb } from '../../../../proto/index.js'
+import type { Codec } from '../../../../env/index.ts'
+import { type etcdserverpb as pb, mvccpb } from '../../../../proto/index.ts'
 
 /** A response with its encoder. */
 export interface Reply<Response> {

@@ -1,7 +1,7 @@
 // `-w simple`, the default.
 
-import { equalBytes, prefixEndBytes, printableValue } from '../../../../base/index.js'
-import { authpb, decodeKeyValue, etcdserverpb as pb, type mvccpb, decodeLosslessText } from '../../../../proto/index.js'
+import { equalBytes, prefixEndBytes, printableValue } from '../../../../base/index.ts'
+import { authpb, decodeKeyValue, etcdserverpb as pb, type mvccpb, decodeLosslessText } from '../../../../proto/index.ts'
 import {
   type Lines,
   type PrintOptions,
@@ -11,8 +11,8 @@ import {
   leaseText,
   enumValueName,
   eventTypeText,
-} from './result.js'
-import { rowPrinter } from './table.js'
+} from './result.ts'
+import { rowPrinter } from './table.ts'
 
 const { READ, WRITE, READWRITE } = authpb.PermissionType
 

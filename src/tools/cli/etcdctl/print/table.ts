@@ -1,8 +1,8 @@
 // `-w table`. The simple format prints the same rows.
 
-import { hexId, humanBytes } from '../../../../base/index.js'
-import { tableText } from '../../common/format.js'
-import type { Printer, PrintableResults } from './result.js'
+import { hexId, humanBytes } from '../../../../base/index.ts'
+import { tableText } from '../../common/format.ts'
+import type { Printer, PrintableResults } from './result.ts'
 
 /** The cell of each column, by its title. */
 type Columns<Item> = Readonly<Record<string, (item: Item) => string | number | boolean>>

@@ -1,13 +1,13 @@
 // Archives in memory for unit tests: logs whose revision r arrives at hour r, and snapshots without content.
 
-import { concatBytes, EMPTY_BYTES, keyOf, NO_LEASE } from '#src/base/index.js'
-import { encodeKeyValue, etcdserverpb, mvccpb } from '#src/proto/index.js'
-import { memorySource } from '#src/storage/index.js'
-import { fullSnapshotName, logName } from '#src/backup/archive/names.js'
-import { encodeRecord, encodeSeenRevision, encodeStartRecord, RecordKind } from '#src/backup/archive/records.js'
-import type { ArchiveFile, ArchiveReader, ArchiveStore, ArchiveWriter } from '#src/backup/archive/store.js'
-import { bucketOf } from '#src/backup/snapshot/index.js'
-import { History } from './history.js'
+import { concatBytes, EMPTY_BYTES, keyOf, NO_LEASE } from '#src/base/index.ts'
+import { encodeKeyValue, etcdserverpb, mvccpb } from '#src/proto/index.ts'
+import { memorySource } from '#src/storage/index.ts'
+import { fullSnapshotName, logName } from '#src/backup/archive/names.ts'
+import { encodeRecord, encodeSeenRevision, encodeStartRecord, RecordKind } from '#src/backup/archive/records.ts'
+import type { ArchiveFile, ArchiveReader, ArchiveStore, ArchiveWriter } from '#src/backup/archive/store.ts'
+import { bucketOf } from '#src/backup/snapshot/index.ts'
+import { History } from './history.ts'
 
 export const HOUR_MS = 3_600_000
 const START_MS = 1_000 * HOUR_MS

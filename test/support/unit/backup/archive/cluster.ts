@@ -1,11 +1,11 @@
 // A cluster in memory that a real archiver can follow.
 
-import { bucketOf } from '#src/backup/snapshot/index.js'
-import { Endpoints, type Link } from '#src/client/index.js'
-import type { Clock } from '#src/env/index.js'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { EtcdError } from '#src/client/api.js'
-import { History, watchResponse } from './history.js'
+import { bucketOf } from '#src/backup/snapshot/index.ts'
+import { Endpoints, type Link } from '#src/client/index.ts'
+import type { Clock } from '#src/env/index.ts'
+import { etcdserverpb, messageOf } from '#src/proto/index.ts'
+import { EtcdError } from '#src/client/api.ts'
+import { History, watchResponse } from './history.ts'
 
 const CREATED = etcdserverpb.WatchResponseCodec.encode(messageOf(etcdserverpb.WatchResponse, { created: true }))
 

@@ -1,11 +1,11 @@
 // Draws an archive record by record, so that a search knows what each of its files holds.
 
-import { encodeLeases } from '#src/backup/archive/lease-log.js'
-import { fullSnapshotName, logName } from '#src/backup/archive/names.js'
-import { encodeRecord, encodeSeenRevision, encodeStartRecord, RecordKind } from '#src/backup/archive/records.js'
-import { type LeaseId, leaseId, NO_LEASE } from '#src/base/index.js'
-import type { SeededRandom } from '../../base.js'
-import { History, watchResponse } from './history.js'
+import { encodeLeases } from '#src/backup/archive/lease-log.ts'
+import { fullSnapshotName, logName } from '#src/backup/archive/names.ts'
+import { encodeRecord, encodeSeenRevision, encodeStartRecord, RecordKind } from '#src/backup/archive/records.ts'
+import { type LeaseId, leaseId, NO_LEASE } from '#src/base/index.ts'
+import type { SeededRandom } from '../../base.ts'
+import { History, watchResponse } from './history.ts'
 
 export const LOG_AGE_MAX_MS = 30_000
 /** A lease that keys name, and that no listing has. */

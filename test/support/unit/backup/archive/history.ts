@@ -1,11 +1,11 @@
 // Model of a cluster's history: the events and snapshots that it gives to an archive, and the rows that a restore owes.
 
-import { type Archive, openPointInTime, type RecoveryTarget } from '#src/backup/archive/index.js'
-import { bucketOf } from '#src/backup/snapshot/index.js'
-import { concatBytes, EMPTY_BYTES, keyOf, type LeaseId, NO_LEASE } from '#src/base/index.js'
-import type { DatabaseBucket } from '#src/env/index.js'
-import { encodeKeyValue, encodeTombstone, etcdserverpb, mvccpb } from '#src/proto/index.js'
-import { encodeRevisionKey, type LeafRow, planSnapshotFile } from '#src/storage/index.js'
+import { type Archive, openPointInTime, type RecoveryTarget } from '#src/backup/archive/index.ts'
+import { bucketOf } from '#src/backup/snapshot/index.ts'
+import { concatBytes, EMPTY_BYTES, keyOf, type LeaseId, NO_LEASE } from '#src/base/index.ts'
+import type { DatabaseBucket } from '#src/env/index.ts'
+import { encodeKeyValue, encodeTombstone, etcdserverpb, mvccpb } from '#src/proto/index.ts'
+import { encodeRevisionKey, type LeafRow, planSnapshotFile } from '#src/storage/index.ts'
 
 interface Change {
   readonly main: number

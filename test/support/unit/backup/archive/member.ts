@@ -1,8 +1,8 @@
 // A member with a scripted history and leases, for tests of the archiver's calls.
 
-import { keyOf, leaseId } from '#src/base/index.js'
-import type { Endpoint } from '#src/client/index.js'
-import { encodeKeyValue, etcdserverpb, messageOf, mvccpb } from '#src/proto/index.js'
+import { keyOf, leaseId } from '#src/base/index.ts'
+import type { Endpoint } from '#src/client/index.ts'
+import { encodeKeyValue, etcdserverpb, messageOf, mvccpb } from '#src/proto/index.ts'
 
 export const putEvent = (key: string, revision: number, lease = 0n): Uint8Array => {
   const kv = encodeKeyValue(keyOf(Buffer.from(key)), revision, revision, 1, Buffer.from('v'), leaseId(lease))

@@ -1,9 +1,9 @@
 // Random requests for the log, for property tests and simulations.
 
-import { type LeaseId, NO_LEASE } from '#src/base/index.js'
-import type { Random } from '#src/env/index.js'
-import { etcdserverpb } from '#src/proto/index.js'
-import { type CompareFields, op, request } from '../apply.js'
+import { type LeaseId, NO_LEASE } from '#src/base/index.ts'
+import type { Random } from '#src/env/index.ts'
+import { etcdserverpb } from '#src/proto/index.ts'
+import { type CompareFields, op, request } from '../apply.ts'
 
 const KEYS = ['a', 'b', 'ba', 'c', '\x80', 'z']
 const ENDS = ['', '', '', '\0', 'b', 'c', 'zz', 'a']

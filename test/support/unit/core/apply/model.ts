@@ -1,8 +1,8 @@
 // Simple model of the state machine: a list of all changes ever made, replayed for every query. Responses have the form
 // of `plain` in ../apply.ts.
 
-import { errors, etcdserverpb } from '#src/proto/index.js'
-import { MIN_TTL_SECONDS, type Plain } from '../apply.js'
+import { errors, etcdserverpb } from '#src/proto/index.ts'
+import { MIN_TTL_SECONDS, type Plain } from '../apply.ts'
 
 interface Change {
   readonly key: string

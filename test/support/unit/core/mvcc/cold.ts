@@ -1,6 +1,6 @@
 // Test double: a backend whose rows are on a slow disk.
 
-import type { Backend, BackendSlice } from '#src/env/index.js'
+import type { Backend, BackendSlice } from '#src/env/index.ts'
 
 export interface ColdBackend extends Backend {
   /** Counts blocking reads of the bucket `key`. */

@@ -1,11 +1,11 @@
 // Random histories for the tests of index-reader.ts and prefix-meters.ts: a store, and beside it a plain list of changes.
 
-import { type Key, type LeaseId, NO_LEASE, prefixEnd } from '#src/base/index.js'
-import type { SeededRandom } from '../../base.js'
-import { encodeKeyValue, encodeTombstone } from '#src/proto/index.js'
-import type { Store } from '#src/core/mvcc/store.js'
-import { MemoryBackend, commit, deleteRange, openStore, sweep } from '../mvcc.js'
-import type { WriteTxn } from '#src/core/mvcc/write-txn.js'
+import { type Key, type LeaseId, NO_LEASE, prefixEnd } from '#src/base/index.ts'
+import type { SeededRandom } from '../../base.ts'
+import { encodeKeyValue, encodeTombstone } from '#src/proto/index.ts'
+import type { Store } from '#src/core/mvcc/store.ts'
+import { MemoryBackend, commit, deleteRange, openStore, sweep } from '../mvcc.ts'
+import type { WriteTxn } from '#src/core/mvcc/write-txn.ts'
 
 export interface PlainChange {
   readonly key: Key

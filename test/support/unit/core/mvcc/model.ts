@@ -1,11 +1,11 @@
 // Simple model of the store: a list of all changes ever made, replayed for every query.
 
 import { crc32c } from '@node-rs/crc32'
-import { compareBytes, type Key, type LeaseId } from '#src/base/index.js'
-import { encodeKeyValue, encodeTombstone } from '#src/proto/index.js'
-import { type RangeQuery, SortOrder, SortTarget } from '#src/core/mvcc/read/range.js'
-import { writeRevisionKey } from '#src/core/mvcc/revision-key.js'
-import type { RangeOutcome } from '../mvcc.js'
+import { compareBytes, type Key, type LeaseId } from '#src/base/index.ts'
+import { encodeKeyValue, encodeTombstone } from '#src/proto/index.ts'
+import { type RangeQuery, SortOrder, SortTarget } from '#src/core/mvcc/read/range.ts'
+import { writeRevisionKey } from '#src/core/mvcc/revision-key.ts'
+import type { RangeOutcome } from '../mvcc.ts'
 
 export interface ModelChange {
   readonly key: Key

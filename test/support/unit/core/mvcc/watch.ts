@@ -1,10 +1,10 @@
 // A store in memory, a sink that can be slow, and decoders of responses; for tests and benchmarks of this directory.
 
-import { bytesOfKey, type Key, type PooledBytes, NO_LEASE } from '#src/base/index.js'
-import { closeSource, type Status } from '#src/env/index.js'
-import { encodeDeletion, encodeKeyValue, etcdserverpb, keyOfKeyValue, modRevisionOf, mvccpb } from '#src/proto/index.js'
-import type { PinHolder } from '#src/core/mvcc/read/read-pins.js'
-import { LargeWatchResponse } from '#src/core/mvcc/watch/large-response.js'
+import { bytesOfKey, type Key, type PooledBytes, NO_LEASE } from '#src/base/index.ts'
+import { closeSource, type Status } from '#src/env/index.ts'
+import { encodeDeletion, encodeKeyValue, etcdserverpb, keyOfKeyValue, modRevisionOf, mvccpb } from '#src/proto/index.ts'
+import type { PinHolder } from '#src/core/mvcc/read/read-pins.ts'
+import { LargeWatchResponse } from '#src/core/mvcc/watch/large-response.ts'
 import {
   type Change,
   type ChangedKey,
@@ -12,8 +12,8 @@ import {
   type HistoryReader,
   type KeyFilter,
   type WatchSource,
-} from '#src/core/mvcc/watch/source.js'
-import type { WatchSink } from '#src/core/mvcc/watch/stream.js'
+} from '#src/core/mvcc/watch/source.ts'
+import type { WatchSink } from '#src/core/mvcc/watch/stream.ts'
 
 export const key = (text: string): Key => text as Key
 export const bytes = (text: string): Uint8Array => bytesOfKey(key(text))

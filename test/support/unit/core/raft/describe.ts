@@ -1,12 +1,12 @@
 // Text forms for scripts and traces.
 
-import type { MemberId } from '#src/base/index.js'
-import { decodeConfChange } from '#src/core/raft/conf-change-entry.js'
-import { decodeReadNumber } from '#src/core/raft/read-index.js'
-import { ConfChangeTransition, ConfChangeType, EntryType, MessageType } from '#src/core/raft/pb.js'
-import type { ConfChangeV2, ConfState, Entry, Message } from '#src/core/raft/pb.js'
-import type { PeerStatus } from '#src/core/raft/status.js'
-import type { RaftEvent } from '#src/core/raft/trace.js'
+import type { MemberId } from '#src/base/index.ts'
+import { decodeConfChange } from '#src/core/raft/conf-change-entry.ts'
+import { decodeReadNumber } from '#src/core/raft/read-index.ts'
+import { ConfChangeTransition, ConfChangeType, EntryType, MessageType } from '#src/core/raft/pb.ts'
+import type { ConfChangeV2, ConfState, Entry, Message } from '#src/core/raft/pb.ts'
+import type { PeerStatus } from '#src/core/raft/status.ts'
+import type { RaftEvent } from '#src/core/raft/trace.ts'
 
 const TYPE_NAMES = new Map<number, string>(Object.entries(MessageType).map(([name, type]) => [type, name]))
 

@@ -1,11 +1,11 @@
 // Simulated stable storage: holds the durable append jobs and returns them at a restart.
 
-import { index as toIndex } from '#src/base/index.js'
-import type { Index, Term } from '#src/base/index.js'
-import type { LogPosition } from '#src/core/raft/log.js'
-import type { AppendJob } from '#src/core/raft/node.js'
-import { ConfState, HardState } from '#src/core/raft/pb.js'
-import type { Entry } from '#src/core/raft/pb.js'
+import { index as toIndex } from '#src/base/index.ts'
+import type { Index, Term } from '#src/base/index.ts'
+import type { LogPosition } from '#src/core/raft/log.ts'
+import type { AppendJob } from '#src/core/raft/node.ts'
+import { ConfState, HardState } from '#src/core/raft/pb.ts'
+import type { Entry } from '#src/core/raft/pb.ts'
 
 export class Disk {
   hardState = new HardState()

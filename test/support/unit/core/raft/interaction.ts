@@ -15,11 +15,11 @@
 //                    entries of the oldest job there, without its hard state
 //   status ID | log ID | network
 
-import { index as toIndex, invariant, memberId } from '#src/base/index.js'
-import type { Index, MemberId, Term } from '#src/base/index.js'
-import { decodeConfChange } from '#src/core/raft/conf-change-entry.js'
-import { RawNode } from '#src/core/raft/node.js'
-import type { AppendJob, Ready } from '#src/core/raft/node.js'
+import { index as toIndex, invariant, memberId } from '#src/base/index.ts'
+import type { Index, MemberId, Term } from '#src/base/index.ts'
+import { decodeConfChange } from '#src/core/raft/conf-change-entry.ts'
+import { RawNode } from '#src/core/raft/node.ts'
+import type { AppendJob, Ready } from '#src/core/raft/node.ts'
 import {
   ConfChange,
   ConfChangeSingle,
@@ -31,10 +31,10 @@ import {
   HardState,
   Snapshot,
   SnapshotMetadata,
-} from '#src/core/raft/pb.js'
-import type { Entry, Message } from '#src/core/raft/pb.js'
-import { DEFAULT_LIMITS } from '#src/core/raft/settings.js'
-import type { RaftConfig } from '#src/core/raft/settings.js'
+} from '#src/core/raft/pb.ts'
+import type { Entry, Message } from '#src/core/raft/pb.ts'
+import { DEFAULT_LIMITS } from '#src/core/raft/settings.ts'
+import type { RaftConfig } from '#src/core/raft/settings.ts'
 import {
   describeConfState,
   describeEntry,
@@ -43,8 +43,8 @@ import {
   describePeer,
   textOf,
   typeName,
-} from './describe.js'
-import { Disk } from './disk.js'
+} from './describe.ts'
+import { Disk } from './disk.ts'
 
 interface Member {
   readonly id: MemberId

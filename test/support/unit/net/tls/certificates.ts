@@ -5,7 +5,7 @@ import { type KeyObject, X509Certificate, createPrivateKey, generateKeyPairSync 
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { type Holder, type Signer, certificateOf, revocationListOf } from './x509.js'
+import { type Holder, type Signer, certificateOf, revocationListOf } from './x509.ts'
 
 /** Reason for skipping tests that run `openssl`; false when they can run. That of macOS is LibreSSL, which differs. */
 export const missingOpenssl: string | false = /^OpenSSL [3-9]/.test(String(spawnSync('openssl', ['version']).stdout))

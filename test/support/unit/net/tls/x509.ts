@@ -3,9 +3,9 @@
 import { type KeyObject, X509Certificate, createHash, createPublicKey, sign } from 'node:crypto'
 import * as asn1 from 'asn1js'
 import * as pki from 'pkijs'
-import { ipBytes } from '#src/base/index.js'
-import { Extension, Signature, Usage } from '#src/trust/index.js'
-import { der, oid, sequence } from './der-writer.js'
+import { ipBytes } from '#src/base/index.ts'
+import { Extension, Signature, Usage } from '#src/trust/index.ts'
+import { der, oid, sequence } from './der-writer.ts'
 
 export interface Holder {
   /** As openssl writes it: `/CN=a/O=b`. Empty values are left out. */

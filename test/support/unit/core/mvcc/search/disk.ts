@@ -1,9 +1,9 @@
 // What the search needs of a disk, and one that keeps plain rows in memory.
 
-import type { Backend, Clock } from '#src/env/index.js'
-import type { SeededRandom } from '../../../base.js'
-import { MemoryBackend } from '../../mvcc.js'
-import { coldBackend, movingAddresses } from '../cold.js'
+import type { Backend, Clock } from '#src/env/index.ts'
+import type { SeededRandom } from '../../../base.ts'
+import { MemoryBackend } from '../../mvcc.ts'
+import { coldBackend, movingAddresses } from '../cold.ts'
 
 export interface Disk {
   /** Number of acknowledged batches that a crash may lose. */

@@ -1,15 +1,15 @@
 // Keys, values and queries of one run. Each run has its own mix of sizes, which lie around the store's thresholds.
 
-import { BLOCK_BYTES, type Key, type LeaseId, leaseId, NO_LEASE } from '#src/base/index.js'
-import { OPEN_END } from '#src/core/mvcc/keys/key-index.js'
-import { CHUNK_BYTES, SMALL_CHUNK_BYTES } from '#src/core/mvcc/log/chunk.js'
-import { READ_AHEAD_PAIR_BYTES_MAX } from '#src/core/mvcc/log/page-list.js'
-import { RangeQuery, type SortOrder, type SortTarget } from '#src/core/mvcc/read/range.js'
-import { THROTTLED_RESPONSE_BYTES } from '#src/core/mvcc/watch/backlog.js'
-import { THRESHOLDS } from '#src/storage/thresholds.js'
-import { type SeededRandom, seededRandom } from '../../../base.js'
-import { key } from '../../mvcc.js'
-import type { Model } from '../model.js'
+import { BLOCK_BYTES, type Key, type LeaseId, leaseId, NO_LEASE } from '#src/base/index.ts'
+import { OPEN_END } from '#src/core/mvcc/keys/key-index.ts'
+import { CHUNK_BYTES, SMALL_CHUNK_BYTES } from '#src/core/mvcc/log/chunk.ts'
+import { READ_AHEAD_PAIR_BYTES_MAX } from '#src/core/mvcc/log/page-list.ts'
+import { RangeQuery, type SortOrder, type SortTarget } from '#src/core/mvcc/read/range.ts'
+import { THROTTLED_RESPONSE_BYTES } from '#src/core/mvcc/watch/backlog.ts'
+import { THRESHOLDS } from '#src/storage/thresholds.ts'
+import { type SeededRandom, seededRandom } from '../../../base.ts'
+import { key } from '../../mvcc.ts'
+import type { Model } from '../model.ts'
 
 /** Values are cut from it, so that bytes from a wrong place differ. */
 const NOISE = Buffer.alloc(2 * THRESHOLDS.ioCallBytes, seededRandom(1).bytes(65_537))

@@ -1,14 +1,14 @@
 // The reads of the search. Most go on beside later steps, and check themselves when they end.
 
-import type { StoredChange } from '#src/core/mvcc/change.js'
-import { nextKey, OPEN_END } from '#src/core/mvcc/keys/key-index.js'
-import { RangeQuery } from '#src/core/mvcc/read/range.js'
-import { awaitSteps } from '#src/core/mvcc/slices.js'
-import { keyOfKeyValue } from '#src/proto/index.js'
-import { key, type RangeOutcome, rangeOf, startRange } from '../../mvcc.js'
-import { type Model, storedValue } from '../model.js'
-import { check } from './check.js'
-import type { Run } from './run.js'
+import type { StoredChange } from '#src/core/mvcc/change.ts'
+import { nextKey, OPEN_END } from '#src/core/mvcc/keys/key-index.ts'
+import { RangeQuery } from '#src/core/mvcc/read/range.ts'
+import { awaitSteps } from '#src/core/mvcc/slices.ts'
+import { keyOfKeyValue } from '#src/proto/index.ts'
+import { key, type RangeOutcome, rangeOf, startRange } from '../../mvcc.ts'
+import { type Model, storedValue } from '../model.ts'
+import { check } from './check.ts'
+import type { Run } from './run.ts'
 
 export const allKeys = (): RangeQuery => new RangeQuery(key('\0'), OPEN_END)
 

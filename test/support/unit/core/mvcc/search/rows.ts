@@ -1,9 +1,9 @@
 // The rows that a backend must have, as a plain map.
 
-import { copyBytes, EMPTY_BYTES, keyOf } from '#src/base/index.js'
-import { ChunkView, deadRowKey, isDeadRowKey } from '#src/core/mvcc/log/chunk.js'
-import type { BackendRow, BackendView, Bucket } from '#src/env/index.js'
-import { check } from './check.js'
+import { copyBytes, EMPTY_BYTES, keyOf } from '#src/base/index.ts'
+import { ChunkView, deadRowKey, isDeadRowKey } from '#src/core/mvcc/log/chunk.ts'
+import type { BackendRow, BackendView, Bucket } from '#src/env/index.ts'
+import { check } from './check.ts'
 
 export type Row = BackendRow & { readonly value: Uint8Array }
 

@@ -2,23 +2,23 @@
 // in later turns, among the next steps. Each run draws its own weights of the steps, so that rare meetings are frequent
 // in some.
 
-import { equalBytes } from '#src/base/index.js'
-import { isDeadRowKey } from '#src/core/mvcc/log/chunk.js'
+import { equalBytes } from '#src/base/index.ts'
+import { isDeadRowKey } from '#src/core/mvcc/log/chunk.ts'
 import {
   measureRevisions,
   type RevisionRow,
   RevisionRowPacker,
   scanRevisions,
-} from '#src/core/mvcc/log/revision-row-packer.js'
-import { NoRoom } from '#src/storage/values/disk-room.js'
-import { type SeededRandom, seededRandom } from '../../../base.js'
-import { MemoryBackend, openStore, rangeOf, RowList } from '../../mvcc.js'
-import { check } from './check.js'
-import { allKeys, checkCompactionHashes, compare, gets, hash, history, list, range, sameRange } from './reads.js'
-import { revisionId } from './rows.js'
-import { Run, type SearchOptions } from './run.js'
-import { conditions, slowRange } from './views.js'
-import { compact, fill, thinOut, txn } from './writes.js'
+} from '#src/core/mvcc/log/revision-row-packer.ts'
+import { NoRoom } from '#src/storage/values/disk-room.ts'
+import { type SeededRandom, seededRandom } from '../../../base.ts'
+import { MemoryBackend, openStore, rangeOf, RowList } from '../../mvcc.ts'
+import { check } from './check.ts'
+import { allKeys, checkCompactionHashes, compare, gets, hash, history, list, range, sameRange } from './reads.ts'
+import { revisionId } from './rows.ts'
+import { Run, type SearchOptions } from './run.ts'
+import { conditions, slowRange } from './views.ts'
+import { compact, fill, thinOut, txn } from './writes.ts'
 
 const STEPS_PER_RUN = 200
 /** Steps are slow among thousands of keys. */

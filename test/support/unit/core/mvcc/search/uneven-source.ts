@@ -1,8 +1,8 @@
 // Shows a store to its hub with all the freedom of `WatchSource`: short slices, cold values and late fetches. A store
 // takes that freedom only with much data on a slow disk.
 
-import { COLD, type HistoryReader, type WatchSource } from '#src/core/mvcc/watch/source.js'
-import type { SeededRandom } from '../../../base.js'
+import { COLD, type HistoryReader, type WatchSource } from '#src/core/mvcc/watch/source.ts'
+import type { SeededRandom } from '../../../base.ts'
 
 export class UnevenSource implements WatchSource {
   readonly #store: WatchSource

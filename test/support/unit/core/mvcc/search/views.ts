@@ -1,15 +1,15 @@
 // The reads of the search whose view may be revoked: their clients are slow, or leave.
 
-import { copyBytes } from '#src/base/index.js'
-import { OPEN_END } from '#src/core/mvcc/keys/key-index.js'
-import type { PinnedView, RevokeCause, ViewHolder } from '#src/core/mvcc/read/pinned-view.js'
-import { PIN_GRACE_MS } from '#src/core/mvcc/read/read-pins.js'
-import type { Steps } from '#src/core/mvcc/slices.js'
-import { etcdserverpb, pairTagOf } from '#src/proto/index.js'
-import { storedValue } from '../model.js'
-import { check } from './check.js'
-import { sameRange } from './reads.js'
-import type { Run } from './run.js'
+import { copyBytes } from '#src/base/index.ts'
+import { OPEN_END } from '#src/core/mvcc/keys/key-index.ts'
+import type { PinnedView, RevokeCause, ViewHolder } from '#src/core/mvcc/read/pinned-view.ts'
+import { PIN_GRACE_MS } from '#src/core/mvcc/read/read-pins.ts'
+import type { Steps } from '#src/core/mvcc/slices.ts'
+import { etcdserverpb, pairTagOf } from '#src/proto/index.ts'
+import { storedValue } from '../model.ts'
+import { check } from './check.ts'
+import { sameRange } from './reads.ts'
+import type { Run } from './run.ts'
 
 class Client implements ViewHolder {
   readonly view: PinnedView

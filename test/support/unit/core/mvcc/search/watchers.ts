@@ -1,18 +1,18 @@
 // The watchers of the search: a hub with drawn limits, and clients that read at their own pace.
 
-import { equalBytes } from '#src/base/index.js'
-import type { Store } from '#src/core/mvcc/store.js'
-import { WatchHub } from '#src/core/mvcc/watch/hub.js'
-import type { WatchSource } from '#src/core/mvcc/watch/source.js'
-import type { HubStream } from '#src/core/mvcc/watch/stream.js'
-import { type Clock, schedulerOf } from '#src/env/index.js'
-import { encodeDeletion, type etcdserverpb } from '#src/proto/index.js'
-import type { SeededRandom } from '../../../base.js'
-import { type Model, type ModelChange, storedValue } from '../model.js'
-import { createRequest, eventText, headerFor, readEvent, TestSink } from '../watch.js'
-import { check } from './check.js'
-import type { Draws } from './draws.js'
-import { UnevenSource } from './uneven-source.js'
+import { equalBytes } from '#src/base/index.ts'
+import type { Store } from '#src/core/mvcc/store.ts'
+import { WatchHub } from '#src/core/mvcc/watch/hub.ts'
+import type { WatchSource } from '#src/core/mvcc/watch/source.ts'
+import type { HubStream } from '#src/core/mvcc/watch/stream.ts'
+import { type Clock, schedulerOf } from '#src/env/index.ts'
+import { encodeDeletion, type etcdserverpb } from '#src/proto/index.ts'
+import type { SeededRandom } from '../../../base.ts'
+import { type Model, type ModelChange, storedValue } from '../model.ts'
+import { createRequest, eventText, headerFor, readEvent, TestSink } from '../watch.ts'
+import { check } from './check.ts'
+import type { Draws } from './draws.ts'
+import { UnevenSource } from './uneven-source.ts'
 
 const CLIENTS_MAX = 3
 const WATCHERS_MAX = 3

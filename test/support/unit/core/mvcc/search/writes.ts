@@ -1,14 +1,14 @@
 // The transactions and compactions of the search.
 
-import { type Key, NO_LEASE } from '#src/base/index.js'
-import { OPEN_END } from '#src/core/mvcc/keys/key-index.js'
-import { RangeQuery } from '#src/core/mvcc/read/range.js'
-import type { WriteTxn } from '#src/core/mvcc/write-txn.js'
-import { key, rangeOf, value } from '../../mvcc.js'
-import { storedValue } from '../model.js'
-import { check } from './check.js'
-import { checkChange, range } from './reads.js'
-import type { Run } from './run.js'
+import { type Key, NO_LEASE } from '#src/base/index.ts'
+import { OPEN_END } from '#src/core/mvcc/keys/key-index.ts'
+import { RangeQuery } from '#src/core/mvcc/read/range.ts'
+import type { WriteTxn } from '#src/core/mvcc/write-txn.ts'
+import { key, rangeOf, value } from '../../mvcc.ts'
+import { storedValue } from '../model.ts'
+import { check } from './check.ts'
+import { checkChange, range } from './reads.ts'
+import type { Run } from './run.ts'
 
 export async function txn(run: Run): Promise<void> {
   const { model } = run

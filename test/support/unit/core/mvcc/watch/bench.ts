@@ -1,13 +1,13 @@
 // `Bench`: a hub on a store in memory, with responses written as short texts; for the tests of this directory.
 
-import type { etcdserverpb } from '#src/proto/index.js'
-import type { WatchMemory } from '#src/core/mvcc/watch/backlog.js'
-import { WatchHub } from '#src/core/mvcc/watch/hub.js'
-import type { WatchHubLimits } from '#src/core/mvcc/watch/registry.js'
-import type { HubStream } from '#src/core/mvcc/watch/stream.js'
-import { createRequest, eventText, headerFor, MemorySource, type Operation, TestSink } from '../watch.js'
-import type { WatchPermission } from '#src/core/mvcc/watch/create.js'
-import { HubTurns } from './turns.js'
+import type { etcdserverpb } from '#src/proto/index.ts'
+import type { WatchMemory } from '#src/core/mvcc/watch/backlog.ts'
+import { WatchHub } from '#src/core/mvcc/watch/hub.ts'
+import type { WatchHubLimits } from '#src/core/mvcc/watch/registry.ts'
+import type { HubStream } from '#src/core/mvcc/watch/stream.ts'
+import { createRequest, eventText, headerFor, MemorySource, type Operation, TestSink } from '../watch.ts'
+import type { WatchPermission } from '#src/core/mvcc/watch/create.ts'
+import { HubTurns } from './turns.ts'
 
 /** Responses above this size are split for watchers that ask for it. */
 export const FRAGMENT_BYTES = 1000

@@ -1,8 +1,8 @@
 // The memory of the hub in hub-property.test.ts: a limit that changes, and a model of the streams that wait for memory.
 
-import { THROTTLED_RESPONSE_BYTES, type WatchMemory } from '#src/core/mvcc/watch/backlog.js'
-import type { SeededRandom } from '../../../base.js'
-import { check } from '../search/check.js'
+import { THROTTLED_RESPONSE_BYTES, type WatchMemory } from '#src/core/mvcc/watch/backlog.ts'
+import type { SeededRandom } from '../../../base.ts'
+import { check } from '../search/check.ts'
 
 /** Memory that a large response takes while it reads ahead, as in large-response.ts. */
 const READER_BYTES = 2 ** 20

@@ -1,17 +1,17 @@
 // One stream of hub-property.test.ts. It checks each response at the moment when the hub sends it, and the memory that
 // the stream takes. The client checks the events later, when it reads them.
 
-import { keepLent } from '#src/base/index.js'
-import { THROTTLED_RESPONSE_BYTES } from '#src/core/mvcc/watch/backlog.js'
-import type { WatchHub } from '#src/core/mvcc/watch/hub.js'
-import { LargeWatchResponse } from '#src/core/mvcc/watch/large-response.js'
-import { type HubStream, STALLED_MS, type WatchSink } from '#src/core/mvcc/watch/stream.js'
-import type { Watcher } from '#src/core/mvcc/watch/watcher.js'
-import { etcdserverpb } from '#src/proto/index.js'
-import type { SeededRandom } from '../../../base.js'
-import { check } from '../search/check.js'
-import { sizeOf, TestSink } from '../watch.js'
-import type { ModelMemory } from './model-memory.js'
+import { keepLent } from '#src/base/index.ts'
+import { THROTTLED_RESPONSE_BYTES } from '#src/core/mvcc/watch/backlog.ts'
+import type { WatchHub } from '#src/core/mvcc/watch/hub.ts'
+import { LargeWatchResponse } from '#src/core/mvcc/watch/large-response.ts'
+import { type HubStream, STALLED_MS, type WatchSink } from '#src/core/mvcc/watch/stream.ts'
+import type { Watcher } from '#src/core/mvcc/watch/watcher.ts'
+import { etcdserverpb } from '#src/proto/index.ts'
+import type { SeededRandom } from '../../../base.ts'
+import { check } from '../search/check.ts'
+import { sizeOf, TestSink } from '../watch.ts'
+import type { ModelMemory } from './model-memory.ts'
 
 /** Conditions for the use of the reserve, as in stream.ts. */
 const KEEPS_UP_TICKS = 10

@@ -1,7 +1,7 @@
 // Turns for a hub, which run without waiting for promises. Time passes only with the steps of its work.
 
-import { REQUEST_BUDGET_MS, schedulerOf } from '#src/env/index.js'
-import { HandClock } from '#support/env.js'
+import { REQUEST_BUDGET_MS, schedulerOf } from '#src/env/index.ts'
+import { HandClock } from '#support/env.ts'
 
 export class HubTurns extends HandClock {
   readonly scheduler = schedulerOf(this)
