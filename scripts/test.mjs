@@ -17,7 +17,17 @@ import { cpuSecondsOfEnded } from './test/cpu.mjs'
 import { lint } from './test/lint.mjs'
 import { Report } from './test/report.mjs'
 import { Runner, endBackground } from './test/run-files.mjs'
-import { batchesOf, isAlone, isComputing, isInGate, isQuick, isShared, missingFor, needsBundle, testFiles } from './test/suites.mjs'
+import {
+  batchesOf,
+  isAlone,
+  isComputing,
+  isInGate,
+  isQuick,
+  isShared,
+  missingFor,
+  needsBundle,
+  testFiles,
+} from './test/suites.mjs'
 
 /** More processes than processors, because tests spend much time waiting. */
 const MORE_WORKERS = 2

@@ -75,7 +75,7 @@ export const SCRIPTS = new Map([
   ['health', 'src/tools/cli/health.ts'],
   ['mirror', 'src/tools/cli/etcdctl/make-mirror.ts'],
   ['snapshot', 'src/tools/cli/snapshot.ts'],
-  ['status', 'src/tools/cli/status.ts'],
+  ['status', 'src/tools/cli/status/status.ts'],
 ])
 
 const sourceOf = (root, { resolveDir, path }) => relative(root, join(resolveDir, path)).replaceAll('\\', '/')

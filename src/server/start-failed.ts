@@ -2,7 +2,7 @@
 
 import { type MemberId, errorText, hexId } from '../base/index.ts'
 import { EntriesLost } from '../core/raft/index.ts'
-import { DiskLost } from './bootstrap/lost-disk.ts'
+import { DiskLost } from './guards/lost-disk.ts'
 import { FileLocked, KeyRefused, type LogFields } from '../env/index.ts'
 import { DataInconsistent, VersionTooLow } from '../member/index.ts'
 import { ImportRefused } from './import/index.ts'

@@ -19,8 +19,8 @@ const FOREIGN = Object.values({
   ],
   'Go, whose words we repeat': [
     'host/libc-lookup.ts',
-    'net/peer/dial-failure.ts',
-    'net/peer/dial.ts',
+    'net/grpc/dial-failure.ts',
+    'net/grpc/dial.ts',
     'server/supervisor/waiting.ts',
   ],
   gRPC: [

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { etcdserverpb, messageOf } from '#src/proto/index.ts'
 import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.ts'
-import { HistoryCheck } from '#src/server/bootstrap/history-check.ts'
+import { HistoryCheck } from '#src/server/guards/history-check.ts'
 import { CLUSTER, MAINTENANCE } from './server/client.ts'
 import { WAL_DIR } from './server/disks.ts'
 import type { Machine } from './server/machine.ts'

@@ -128,14 +128,7 @@ t.test(
 )
 
 t.test('a changed or named file selects its nearest tests', { skip: missing('git') }, async (t) => {
-  const names = [
-    'src/raft/log',
-    'src/lease/a',
-    'docs/links',
-    'docs/backup',
-    'integration/smoke/a',
-    'integration/cli/a',
-  ]
+  const names = ['src/raft/log', 'src/lease/a', 'docs/links', 'docs/backup', 'integration/smoke/a', 'integration/cli/a']
   const files = Object.fromEntries(names.map((name) => [name, PASSES]))
   for (const [argument, edited, nearest, wider] of [
     ['--changed', 'src/raft/node.ts', 'src/raft/log', 'npm test'],

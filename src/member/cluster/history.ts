@@ -5,7 +5,7 @@
 // its digest is the name instead: its request ID has the time of its member's start.
 //
 // Invariant: a name never comes from a later entry, since one history would then have two (history.test.ts). A member
-// that has not seen its log from the start takes the name from a peer (server/bootstrap/history-check.ts).
+// that has not seen its log from the start takes the name from a peer (server/guards/history-check.ts).
 
 import { createHash } from 'node:crypto'
 import { type HistoryName, type Index, parseHistoryName } from '../../base/index.ts'

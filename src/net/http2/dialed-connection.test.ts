@@ -1,4 +1,4 @@
-// A dialled connection whose server reads nothing for a while. net/peer/dialed-call.test.ts covers the frames.
+// A dialled connection whose server reads nothing for a while. net/grpc/dialed-call.test.ts covers the frames.
 
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'

@@ -12,5 +12,5 @@ export type {
   RaftNetwork,
 } from './options.ts'
 export { queryPeer, guardedQueries, isRemovalReport } from './queries.ts'
-export type { ProxyTunnel } from './dial.ts'
+export type { ProxyTunnel } from '../grpc/dial.ts'
 export { type Keepalive, memberLinks } from './member-link.ts'

@@ -3,7 +3,7 @@
 
 import { type MemberId, formatMs, hexId } from '../../base/index.ts'
 import type { PeerContext } from './context.ts'
-import type { DialFailure } from './dial-failure.ts'
+import type { DialFailure } from '../grpc/dial-failure.ts'
 
 /** Clock difference to another member above which a warning is logged, as in etcd. */
 const DRIFT_MAX_MS = 1000

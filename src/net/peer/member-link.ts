@@ -4,8 +4,8 @@
 import type { CallHeaders, Clock, MemberCall, MemberLink, ResponseListener, Timer } from '../../env/index.ts'
 import { PreparedField } from '../hpack/index.ts'
 import { Http2Error, IoBatcher } from '../http2/index.ts'
-import type { DialOptions } from './dial.ts'
-import { DialedChannel } from './dialed-channel.ts'
+import type { DialOptions } from '../grpc/dial.ts'
+import { DialedChannel } from '../grpc/dialed-channel.ts'
 import { RelayedCall } from './relayed-call.ts'
 
 export interface Keepalive {

@@ -17,7 +17,7 @@ import type {
 import type { quoratepeer, raftpb } from '../../proto/index.ts'
 import type { Sockets } from '../sockets.ts'
 import type { PeerDialTls } from '../tls/peer-tls.ts'
-import type { DialCause } from './dial-failure.ts'
+import type { DialCause } from '../grpc/dial-failure.ts'
 
 /** The gRPC server of the peer port. */
 export interface TunnelServer {

@@ -8,8 +8,8 @@ import { grpcStatuses } from '../grpc/grpc-text.ts'
 import type { HeaderField, PreparedField } from '../hpack/index.ts'
 import { type DialedConnection, Http2Error, type Http2Stream, type ResponseReceiver } from '../http2/index.ts'
 import { readUint32, writeUint32 } from '../http2/protocol.ts'
-import type { QueuedCall, DialedChannel } from './dialed-channel.ts'
-import { NO_STATUS, grpcStatusIn, httpFailureIn, resetStatus } from './response-status.ts'
+import type { QueuedCall, DialedChannel } from '../grpc/dialed-channel.ts'
+import { NO_STATUS, grpcStatusIn, httpFailureIn, resetStatus } from '../grpc/response-status.ts'
 
 /** Scratch buffer for the 5-byte prefix of a message. All calls can share it, because streams copy it. */
 const HEAD = new Uint8Array(MESSAGE_HEAD_BYTES)

@@ -9,7 +9,7 @@
 // an outdated one never delays a link.
 
 import type { Route } from './context.ts'
-import type { DialCause, DialFailure } from './dial-failure.ts'
+import type { DialCause, DialFailure } from '../grpc/dial-failure.ts'
 import { PEER_LIMITS } from './limits.ts'
 
 /** etcd's default of --initial-advertise-peer-urls, which says nothing about where a member is. */

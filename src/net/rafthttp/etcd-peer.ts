@@ -3,7 +3,7 @@
 import type { ServerResponse } from 'node:http'
 import type { MemberId } from '../../base/index.ts'
 import { raftpb } from '../../proto/index.ts'
-import type { DialFailure } from '../peer/dial-failure.ts'
+import type { DialFailure } from '../grpc/dial-failure.ts'
 import { LinkHealth, UNHEALTHY_LOG_INTERVAL_MS } from '../peer/link-health.ts'
 import type { LinkReport } from '../peer/options.ts'
 import { versionFromHeaders } from './headers.ts'

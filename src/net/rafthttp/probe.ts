@@ -1,7 +1,7 @@
 // Probes an etcd member: its round trip, how far its clock is off, and whether its URL would carry our tunnel.
 
 import { type MemberId, NO_MEMBER } from '../../base/index.ts'
-import { requestFailure } from '../peer/dial-failure.ts'
+import { requestFailure } from '../grpc/dial-failure.ts'
 import { TUNNEL_PATH } from '../peer/http-tunnel.ts'
 import type { LinkHealth } from '../peer/link-health.ts'
 import { isFromQuorate } from './headers.ts'

@@ -18,7 +18,7 @@ import {
   closedAfterTlsText,
   failureOf,
   requestFailure,
-} from '../peer/dial-failure.ts'
+} from '../grpc/dial-failure.ts'
 import { REMOVED_TEXT } from '../peer/handshake.ts'
 import { PEER_LIMITS } from '../peer/limits.ts'
 import type { Dialer } from './dialer.ts'

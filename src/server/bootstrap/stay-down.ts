@@ -1,5 +1,5 @@
 // Stops a member from starting again once it has learnt that its cluster began empty in the place of an older one
-// (history-check.ts). Such a cluster has a quorum, so after each restart it would accept writes until the old members
+// (guards/history-check.ts). Such a cluster has a quorum, so after each restart it would accept writes until the old members
 // reach it.
 
 import { ORIGIN_RUNBOOK } from '../../base/index.ts'

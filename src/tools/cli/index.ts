@@ -21,7 +21,7 @@ export const SUBCOMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   health: async () => (await import('./health.ts')).health,
   history: async () => (await import('./keys/history.ts')).history,
   leave: async () => (await import('./leave.ts')).leave,
-  status: async () => (await import('./status.ts')).status,
+  status: async () => (await import('./status/status.ts')).status,
   top: async () => (await import('./keys/top.ts')).top,
   undelete: async () => (await import('./keys/undelete.ts')).undelete,
   verify: async () => (await import('./verify.ts')).verify,

@@ -28,7 +28,7 @@ import {
 import { type LocalServerTarget, localServerTarget } from './common/local-server-target.ts'
 import { CommandFailed, type Subcommand, badArguments, exitWith, refuseArguments, runSubcommand } from './common/run.ts'
 import { SERVICE_ACCOUNT, reasonToStayInCluster } from './common/stateful-set.ts'
-import { quorumOf } from './common/status-links.ts'
+import { quorumOf } from './status/links.ts'
 
 const { ClusterService, MaintenanceService } = etcdserverpb
 

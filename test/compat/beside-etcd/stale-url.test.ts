@@ -1,7 +1,7 @@
 // An etcd member whose listed peer URL is unreachable works, because it dials the others. It must keep working while
 // the members are replaced by quorate, in either order, and `quorate status` must show it.
 import t from 'tap'
-import type { ClusterState } from '#src/tools/cli/common/status-text.ts'
+import type { ClusterState } from '#src/tools/cli/status/text.ts'
 import { matches } from '#support/match.ts'
 import type { ClusterMember } from '../../support/cluster.ts'
 import { freePort } from '../../support/ports.ts'

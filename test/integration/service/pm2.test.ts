@@ -16,7 +16,7 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import type { ClusterState } from '#src/tools/cli/common/status-text.ts'
+import type { ClusterState } from '#src/tools/cli/status/text.ts'
 import { example } from '../../docs/examples.ts'
 import { cleanEnvironment } from '../../support/child.ts'
 import { freePortPair } from '../../support/ports.ts'

@@ -1,5 +1,5 @@
 // The steps of "Rolling restart" in docs/operating/upgrade.md.
-import type { ClusterState } from '#src/tools/cli/common/status-text.ts'
+import type { ClusterState } from '#src/tools/cli/status/text.ts'
 import type { Cluster, ClusterMember } from '../../support/cluster.ts'
 import type { CommandResult } from '../../support/etcdctl.ts'
 import { frequentCommand, quorateCommand } from '../../support/quorate-command.ts'

@@ -9,7 +9,7 @@ import { type ServerConfig, urlTexts } from '../config/index.ts'
 import type { Clock, EventHistory, Status, Timer } from '../../env/index.ts'
 import type { Member } from '../../member/index.ts'
 import type { LinkReport, LinkInspector, PeerUrlOccupant, RaftNetwork } from '../../net/index.ts'
-import { findsClusterAutomatically } from './plan.ts'
+import { findsClusterAutomatically } from '../bootstrap/plan.ts'
 
 const TASK = 'update its peer URLs'
 const ROUND_MS = 1000

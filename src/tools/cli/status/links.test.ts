@@ -1,9 +1,9 @@
 import t from 'tap'
 import { seededRandom } from '#support/base.ts'
 import { matches } from '#support/match.ts'
-import { type ReportedLink, membersInJournal, parseJournalResponse } from './journal-page.ts'
-import { ConnectivityGraph, type MemberConnectivity } from './status-links.ts'
-import { reasonsNotToReplace } from './status-replacing.ts'
+import { type ReportedLink, membersInJournal, parseJournalResponse } from '../common/journal-page.ts'
+import { ConnectivityGraph, type MemberConnectivity } from './links.ts'
+import { reasonsNotToReplace } from './replacing.ts'
 
 interface Scene {
   /** One letter a member; the first leads. */

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { matches } from '#support/match.ts'
-import { reasonsNotToMix } from './status-older-etcd.ts'
+import { reasonsNotToMix } from './older-etcd.ts'
 
 type Member = Parameters<typeof reasonsNotToMix>[0]['members'][number]
 

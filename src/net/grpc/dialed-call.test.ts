@@ -12,7 +12,7 @@ import { framed, realClock, textCodec } from '#support/net.ts'
 import type { DialOptions } from './dial.ts'
 import { DialedCall } from './dialed-call.ts'
 import { DialedChannel } from './dialed-channel.ts'
-import { dialTunnel } from './http-tunnel.ts'
+import { dialTunnel } from '../peer/http-tunnel.ts'
 
 const ROUNDS = Number(process.env['FUZZ_ROUNDS'] ?? 200)
 const SEED = runSeed()

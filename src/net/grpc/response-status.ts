@@ -1,7 +1,7 @@
 // Reads the status of a dialled call from its header fields, or from the reset of its stream.
 
 import { Code, type Status } from '../../env/index.ts'
-import { headerText } from '../grpc/header-text.ts'
+import { headerText } from './header-text.ts'
 import type { HeaderField } from '../hpack/index.ts'
 import { Http2Error } from '../http2/index.ts'
 

@@ -1,29 +1,29 @@
 // `quorate status`: the members of a cluster, their health and their automatic actions.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { findDiskStall } from '../../api/progress/index.ts'
-import { problemsFrom, refusesWrites } from '../../api/status/index.ts'
-import { ORIGIN_REMEDY, hexId } from '../../base/index.ts'
-import type { etcdserverpb } from '../../proto/index.ts'
-import type { Command } from './command.ts'
-import { type PolledMember, type CatchUpStatus, pollCatchUpStatus } from './common/caught-up.ts'
+import { findDiskStall } from '../../../api/progress/index.ts'
+import { problemsFrom, refusesWrites } from '../../../api/status/index.ts'
+import { ORIGIN_REMEDY, hexId } from '../../../base/index.ts'
+import type { etcdserverpb } from '../../../proto/index.ts'
+import type { Command } from '../command.ts'
+import { type PolledMember, type CatchUpStatus, pollCatchUpStatus } from '../common/caught-up.ts'
 import {
   CLUSTER_FLAGS,
   type CliConnectionOptions,
   connectionFromFlags,
   withholdsCredentials,
   commandTimeoutMs,
-} from './common/connection.ts'
-import { type FlagValues, textFlag } from './common/flags.ts'
-import { JSON_FLAG, sanitizeForTerminal, wantsJson } from './common/format.ts'
+} from '../common/connection.ts'
+import { type FlagValues, textFlag } from '../common/flags.ts'
+import { JSON_FLAG, sanitizeForTerminal, wantsJson } from '../common/format.ts'
 import {
   type JournalResponse,
   eventHistoryAt,
   healthAt,
   fetchMatchIndexes,
   membersInJournal,
-} from './common/journal-page.ts'
-import { clientUrlsOf, isReachedByPeers } from './common/member-urls.ts'
+} from '../common/journal-page.ts'
+import { clientUrlsOf, isReachedByPeers } from '../common/member-urls.ts'
 import {
   WRONG_MEMBER_MESSAGE,
   callMemberAt,
@@ -31,15 +31,15 @@ import {
   membersOf,
   statusOf,
   statusOfMember,
-} from './common/members.ts'
-import { type ChosenServers, chosenServers } from './common/local-server-target.ts'
-import { CommandFailed, type Subcommand, exitWith, refuseArguments, runSubcommand } from './common/run.ts'
-import { oldEndpointProblem, settingsProblems } from './common/status-cluster-problems.ts'
-import { ConnectivityGraph, type MemberConnectivity } from './common/status-links.ts'
-import { etcdQuestions, reasonsNotToMix } from './common/status-older-etcd.ts'
-import { reasonsNotToReplace } from './common/status-replacing.ts'
-import { type ClusterState, type MemberState, statusText } from './common/status-text.ts'
-import { tlsAdvice } from './common/status-tls.ts'
+} from '../common/members.ts'
+import { type ChosenServers, chosenServers } from '../common/local-server-target.ts'
+import { CommandFailed, type Subcommand, exitWith, refuseArguments, runSubcommand } from '../common/run.ts'
+import { oldEndpointProblem, settingsProblems } from './cluster-problems.ts'
+import { ConnectivityGraph, type MemberConnectivity } from './links.ts'
+import { etcdQuestions, reasonsNotToMix } from './older-etcd.ts'
+import { reasonsNotToReplace } from './replacing.ts'
+import { type ClusterState, type MemberState, statusText } from './text.ts'
+import { tlsAdvice } from './tls.ts'
 
 const command: Subcommand = {
   usage: '[flags]',

@@ -2,8 +2,8 @@
 
 import { poison } from '../../base/index.ts'
 import { Code, type Codec, type Status } from '../../env/index.ts'
-import { MESSAGE_HEAD_BYTES, MessageReader } from '../grpc/framing.ts'
-import { grpcStatuses } from '../grpc/grpc-text.ts'
+import { MESSAGE_HEAD_BYTES, MessageReader } from './framing.ts'
+import { grpcStatuses } from './grpc-text.ts'
 import type { HeaderField } from '../hpack/index.ts'
 import {
   type Body,

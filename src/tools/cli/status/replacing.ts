@@ -4,7 +4,7 @@
 // others have a quorum without it, and no link depends on connections that it opens. A link that only one side can dial
 // is healthy, but fails this check: members that are replaced later, with the same settings, will fail alike.
 
-import { ConnectivityGraph, type MemberConnectivity } from './status-links.ts'
+import { ConnectivityGraph, type MemberConnectivity } from './links.ts'
 
 /** Returns the reasons against replacing the member with this name or ID, each with its remedy. */
 export function reasonsNotToReplace(members: readonly MemberConnectivity[], nameOrId: string): string[] {

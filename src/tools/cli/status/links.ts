@@ -4,7 +4,7 @@
 // of them is known only if one is the leader and the other has just served a linearizable read.
 
 import { type WitnessReport, isPairWithWitness, outlastsPartner } from '../../../api/status/index.ts'
-import type { ReportedLink } from './journal-page.ts'
+import type { ReportedLink } from '../common/journal-page.ts'
 
 export interface MemberConnectivity {
   /** Member ID in hex. */

@@ -15,9 +15,9 @@ import {
 import type { Build } from '../../../base/index.ts'
 import { formatLogTime } from '../../../host/index.ts'
 import type { CertificateExpiryInfo, CertificatesBody } from '../../../server/index.ts'
-import { alignedLines, widthOf } from './columns.ts'
-import type { HistoryStep, HistoryWait } from './journal-page.ts'
-import type { BrokenLink, LostQuorum, CanStopResult } from './status-links.ts'
+import { alignedLines, widthOf } from '../common/columns.ts'
+import type { HistoryStep, HistoryWait } from '../common/journal-page.ts'
+import type { BrokenLink, LostQuorum, CanStopResult } from './links.ts'
 
 /** State of a member, also as printed by `-w json`. Fields that the member does not report are left out. */
 export interface MemberState extends Partial<CanStopResult>, ProblemsAndBackup {

@@ -5,7 +5,7 @@
 import type { LookupAddress } from 'node:dns'
 import { type NetConnectOpts, type Socket, isIP } from 'node:net'
 import type { HostPort, MemberAddress } from '../../base/index.ts'
-import type { Timer } from '../../env/index.ts'
+import type { Clock, Timer } from '../../env/index.ts'
 import {
   DialedConnection,
   type DialedConnectionOwner,
@@ -15,9 +15,9 @@ import {
   type IoBatcher,
 } from '../http2/index.ts'
 import { memberAddresses } from '../name-lookup.ts'
-import { systemSockets } from '../sockets.ts'
+import { type Sockets, systemSockets } from '../sockets.ts'
 import { onDistrusted } from '../tls/open-connections.ts'
-import { startPeerTls } from '../tls/peer-tls.ts'
+import { type PeerDialTls, startPeerTls } from '../tls/peer-tls.ts'
 import {
   type DialCause,
   type DialFailure,
@@ -27,9 +27,14 @@ import {
   failureOf,
   handshakeFailure,
 } from './dial-failure.ts'
-import type { PeerNetworkOptions } from './options.ts'
 
-export interface DialOptions extends Pick<PeerNetworkOptions, 'clock' | 'sockets' | 'tls' | 'localAddress'> {
+export interface DialOptions {
+  readonly clock: Clock
+  readonly sockets?: Sockets | undefined
+  /** Without it, secure URLs cannot be dialled. */
+  readonly tls?: PeerDialTls | undefined
+  /** Local IP address to dial from; default: the system's choice. */
+  readonly localAddress?: string | undefined
   readonly batcher: IoBatcher
   /**
    * Makes the connection instead of a dial.

@@ -1,10 +1,10 @@
 // The check before a step of a migration: would etcd and quorate members apply the cluster's log alike?
 
 import { etcdserverpb, errors, releaseWithTxnChecks } from '../../../proto/index.ts'
-import type { CliConnectionOptions } from './connection.ts'
-import { versionAt } from './journal-page.ts'
-import { callMemberAt } from './members.ts'
-import type { ClusterState, MemberState } from './status-text.ts'
+import type { CliConnectionOptions } from '../common/connection.ts'
+import { versionAt } from '../common/journal-page.ts'
+import { callMemberAt } from '../common/members.ts'
+import type { ClusterState, MemberState } from './text.ts'
 
 type Member = Pick<MemberState, 'name' | 'endpoint' | 'role' | 'program' | 'version' | 'health'>
 

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { containing } from '#support/match.ts'
 import { memberProblem, problemsFrom } from '../../../api/status/index.ts'
-import { type ClusterState, type MemberState, statusText } from './status-text.ts'
+import { type ClusterState, type MemberState, statusText } from './text.ts'
 
 const AT_MS = Date.parse('2026-03-01T12:00:00Z')
 const at = (secondsAgo: number): string => new Date(AT_MS - secondsAgo * 1000).toISOString()
