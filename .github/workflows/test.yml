@@ -53,4 +53,8 @@ jobs:
         with:
           init-shell: none
       - run: apt-get update && apt-get install -y --no-install-recommends iproute2 iptables procps systemd
+      - uses: actions/cache@v5
+        with:
+          path: /var/cache/quorate-tools
+          key: tools-${{ hashFiles('scripts/install/*', 'test/integration/upgrade/releases.ts') }}
       - run: .ci/run --forbid-skips

@@ -2,7 +2,8 @@
 # Installs moto, an S3-compatible server, into .reference/moto_server/.
 # Needs Python with venv and its package index. On failure it prints the reason and exits with 1.
 set -euo pipefail
-dir=$(cd "$(dirname "$0")/../.." && pwd)/.reference/moto_server
+# The installation records its path, which must outlast this clone if .reference is a link.
+dir=$(realpath -m "$(dirname "$0")/../../.reference/moto_server")
 version=5.2.7
 if [ -x "$dir/moto_server" ]; then echo "moto $version"; exit 0; fi
 command -v python3 >/dev/null || { echo "moto: Python is missing" >&2; exit 1; }

@@ -2,7 +2,8 @@
 # Installs conda-forge's PowerShell into .reference/pwsh/, for the test of completion. Debian has no package of it.
 # Needs micromamba.
 set -euo pipefail
-directory=$(cd "$(dirname "$0")/../.." && pwd)/.reference/pwsh
+# The installation records its path, which must outlast this clone if .reference is a link.
+directory=$(realpath -m "$(dirname "$0")/../../.reference/pwsh")
 [ ! -e "$directory/pwsh" ] || exit 0
 
 # An interrupted installation has no link yet.

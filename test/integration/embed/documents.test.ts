@@ -2,7 +2,7 @@
 // where the package is installed, and compiles all of them as strict TypeScript. Where they name etcd's usual address,
 // they get that of a server of their own; nothing else is modified.
 import { execFile } from 'node:child_process'
-import { existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t, { type Test } from 'tap'
@@ -50,8 +50,7 @@ t.test('the page has examples for every runner', async (t) => {
   t.same([...new Set(used)].sort(), ['jest', 'node', 'node:test', 'vitest'])
 })
 
-/** The link is created last. */
-const hasRunners = existsSync(join(INSTALLED, 'quorate'))
+const hasRunners = existsSync(join(INSTALLED, 'jest'))
 const isOfNpm = (text: string): boolean => /from '(vitest|@jest)|^beforeAll/m.test(text)
 
 /** Installs the client's own package below `directory`, and returns the directory from which it is found. */
@@ -66,13 +65,11 @@ const withClient = (directory: string): string => {
 const directoryWithPackage = (t: Test, others: 'runners' | readonly string[]): string => {
   const directory = new Workbench(t).directory()
   writeFileSync(join(directory, 'package.json'), '{ "type": "module" }')
-  if (others === 'runners') symlinkSync(INSTALLED, join(directory, 'node_modules'))
-  else {
-    mkdirSync(join(directory, 'node_modules'))
-    symlinkSync(repositoryRoot, join(directory, 'node_modules/quorate'))
-    for (const name of others)
-      symlinkSync(join(repositoryRoot, 'node_modules', name), join(directory, 'node_modules', name))
-  }
+  mkdirSync(join(directory, 'node_modules'))
+  symlinkSync(repositoryRoot, join(directory, 'node_modules/quorate'))
+  const [from, names] =
+    others === 'runners' ? [INSTALLED, readdirSync(INSTALLED)] : [join(repositoryRoot, 'node_modules'), others]
+  for (const name of names) symlinkSync(join(from, name), join(directory, 'node_modules', name))
   return directory
 }
 

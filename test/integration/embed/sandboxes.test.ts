@@ -7,7 +7,7 @@ import { repositoryRoot } from '../../support/repository.ts'
 import { Workbench } from '../../support/workbench.ts'
 
 const RUNNERS = join(repositoryRoot, '.reference/test-runners/node_modules')
-const skip = !existsSync(join(RUNNERS, 'quorate')) && 'jest is missing (scripts/install/test-runners.sh gets it)'
+const skip = !existsSync(join(RUNNERS, 'jest')) && 'jest is missing (scripts/install/test-runners.sh gets it)'
 
 const TESTS = `
 const withEtcd = (name, options, body) =>
