@@ -48,6 +48,7 @@ Runs tests. Without arguments, it checks the types, and runs lint and all tests 
   --suite unit,sim       only these suites: "unit" is in src/, the others are directories below test/
   --without patroni,ui   leave these suites out; "quick" stands for the files of --quick
   --package              test the npm package instead of the executable, as --quick and --changed do
+  --record               write the CPU time of these files to scripts/test/cpu-seconds.json
   --forbid-skips         count each skipped test as failed, for example when a tool is missing`
 
 const { values, positionals } = readArguments()
@@ -89,6 +90,7 @@ if (isEverything && !values.quick && changed?.length !== 0) (isWhole ? backgroun
 await Promise.all([runForeground(), ...Array.from({ length: PROCESSORS }, () => drain(background))])
 await drain(jobsOf(runnable.filter((file) => isAlone(file) && !isInGate(file))))
 
+if (values.record) report.record()
 const wider = changed === undefined ? [] : widerCommands(testFiles(), changed)
 report.summary(wider.map((command) => `wider tests: ${command}`))
 process.exit(report.failed === 0 && (report.passed > 0 || changed !== undefined) ? 0 : 1)
@@ -105,6 +107,7 @@ function readArguments() {
         gate: { type: 'boolean' },
         changed: { type: 'boolean' },
         'forbid-skips': { type: 'boolean' },
+        record: { type: 'boolean' },
         help: { type: 'boolean', short: 'h' },
       },
     })

@@ -2,8 +2,15 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { dirname, relative, sep } from 'node:path'
-import { textOf } from './imports.mjs'
-import { isInGate, isQuick, root } from './suites.mjs'
+import { costOf } from './costs.mjs'
+import { loadedBy, textOf } from './imports.mjs'
+import { testsNear } from './nearness.mjs'
+import { isInGate, isQuick, needsBundle, root } from './suites.mjs'
+
+/** CPU time for the tests that a source file gets by their imports. */
+const IMPORTERS_SECONDS = 8
+/** A unit test was recorded in a process that others had loaded its modules into. */
+const FILE_SECONDS_MIN = 1
 
 /** Returns the paths changed since this branch left `main`, or on `main` since its upstream, without deleted files. */
 export function changedFiles() {
@@ -45,7 +52,7 @@ export function widerCommands(files, changed) {
 
 /**
  * A test is nearest to itself. Any other file gets the quick tests that mention its path. Code also gets the quick tests
- * of its directory, or else the smoke test, and a page also those of the suite `docs`.
+ * of its directory, or else the smoke test, and its nearest importers. A page also gets those of the suite `docs`.
  */
 function nearestTests(files, path) {
   if (isTest(path)) return files.filter(({ name }) => name === path)
@@ -54,7 +61,17 @@ function nearestTests(files, path) {
     return quick.filter((file) => (path.endsWith('.md') && file.suite === 'docs') || mentions(file, path))
   const neighbours = quick.filter(({ name }) => dirname(name) === dirname(path))
   const usual = neighbours.length > 0 ? neighbours : quick.filter(({ suite }) => suite === 'smoke')
-  return quick.filter((file) => usual.includes(file) || mentions(file, path))
+  return [...new Set([...usual, ...quick.filter((file) => mentions(file, path)), ...nearestImporters(files, path)])]
+}
+
+/** Returns the likeliest tests of other directories that load `path`, as many as fit into `IMPORTERS_SECONDS`. */
+function nearestImporters(files, path) {
+  let seconds = IMPORTERS_SECONDS
+  return testsNear(path, files).others.filter((file) => {
+    const isTaken = !needsBundle(file) && loadedBy(file.name).has(path) && costOf(file) <= seconds
+    if (isTaken) seconds -= Math.max(costOf(file), FILE_SECONDS_MIN)
+    return isTaken
+  })
 }
 
 const isCode = (path) => path.endsWith('.ts')

@@ -1,11 +1,10 @@
 // Prints results while they come in, and the summary.
+import { costOf, recordCosts } from './costs.mjs'
 import { replayCommand } from './seed.mjs'
 
 const SLOWEST = 10
 /** Maximum number of lines shown of a failed file's output. */
 const FAILURE_LINES = 400
-/** Expected seconds of a file, to estimate the remaining time. */
-const weightOf = (file) => (file.suite === 'unit' ? 1 : 15)
 
 export class Report {
   #totals = { passed: 0, failed: 0, skipped: 0 }
@@ -23,7 +22,7 @@ export class Report {
   constructor(files, forbidsSkips = false) {
     this.#forbidsSkips = forbidsSkips
     this.#count = files.length
-    this.#weight = files.reduce((sum, file) => sum + weightOf(file), 0)
+    this.#weight = files.reduce((sum, file) => sum + costOf(file), 0)
   }
 
   get failed() {
@@ -49,12 +48,17 @@ export class Report {
   add(result) {
     const { file, counts, skipped, seconds, cpuSeconds } = result
     this.#done++
-    this.#weightDone += weightOf(file)
+    this.#weightDone += costOf(file)
     this.#show(counts.failed > 0 ? 'FAILED' : 'ok    ', result)
     for (const name of ['passed', 'failed']) this.#totals[name] += counts[name]
     for (const { name, reason } of skipped) this.skip(reason === '' ? `${file.name}: ${name}` : reason)
     const suite = file.suite === file.group ? file.group : `${file.group}/${file.suite}`
     this.#results.push({ name: file.name, suite, seconds, cpuSeconds, isFailed: counts.failed > 0 })
+  }
+
+  /** A failed file may have ended early, or hung. */
+  record() {
+    recordCosts(this.#results.filter(({ isFailed }) => !isFailed))
   }
 
   summary(advice = []) {
@@ -95,7 +99,7 @@ export class Report {
   }
 
   #progress() {
-    const left = Math.round((this.#seconds / this.#weightDone) * (this.#weight - this.#weightDone))
+    const left = Math.round((this.#seconds / (this.#weightDone || 1)) * (this.#weight - this.#weightDone))
     const clock = `${Math.floor(left / 60)}:${String(left % 60).padStart(2, '0')}`
     return `[${this.#done}/${this.#count}, ${clock} left]`
   }

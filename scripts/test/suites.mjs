@@ -6,6 +6,7 @@ import { existsSync, readFileSync, readdirSync } from 'node:fs'
 import { dirname, join, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { missingTool } from '../tools.mjs'
+import { costOf } from './costs.mjs'
 
 export const root = join(dirname(fileURLToPath(import.meta.url)), '../..')
 
@@ -52,7 +53,6 @@ function declaredBy(source) {
 
 export const isAlone = ({ marks }) => marks.includes('alone')
 export const isComputing = ({ marks }) => marks.includes('computing')
-const isLong = ({ marks }) => marks.includes('long')
 export const isShared = ({ suite, marks }) => suite === 'unit' && !marks.includes('own process')
 /** Unit tests and simulations run the sources, unless they say otherwise. */
 export const needsBundle = (file) => file.marks.includes('bundle') || (file.suite !== 'unit' && !isComputing(file))
@@ -68,13 +68,11 @@ function batchOf(file) {
 
 /**
  * Returns the files in lists that each run one after the other, unit tests in one process. The lists depend on the
- * files alone, so that a test meets the same leftovers of others on every machine. Long files come first.
+ * files alone, so that a test meets the same leftovers of others on every machine. The dearest come first, so that none ends long after the others.
  */
 export function batchesOf(files) {
-  const batches = new Map()
-  for (const file of files) batches.set(batchOf(file), [...(batches.get(batchOf(file)) ?? []), file])
-  const longIn = (batch) => batch.filter(isLong).length
-  return [...batches.values()].sort((a, b) => longIn(b) - longIn(a) || b.length - a.length)
+  const secondsOf = (batch) => batch.reduce((sum, file) => sum + costOf(file), 0)
+  return [...Map.groupBy(files, batchOf).values()].sort((a, b) => secondsOf(b) - secondsOf(a))
 }
 
 /** Returns the reason why no test of a file can run here; undefined when they can. */
