@@ -2,6 +2,8 @@
 #
 # To take the same base images from another registry:
 #   docker build --build-arg NODE_IMAGE=registry.example/node:26-bookworm-slim ...
+#
+# It needs Node.js 26.9 or later. If the build says so, an earlier image is cached: add --pull.
 ARG NODE_IMAGE=node:26-bookworm-slim
 ARG SYSTEM_IMAGE=debian:bookworm-slim
 

@@ -9,6 +9,7 @@
 //
 // The three calls below come first because they affect all later code: the way it writes to stdout and stderr, the file
 // names in its stack traces, and whether its compiled form is cached between starts.
+import { NodeTooOld, requireNodeVersion } from './base/index.ts'
 import { runCommand } from './tools/cli/index.ts'
 import {
   hasHiddenNodeOptions,
@@ -24,11 +25,12 @@ useCompiledCode()
 // If there are options to apply, this executes the program again with them, and does not return.
 if (hasHiddenNodeOptions()) (await import('./host/index.ts')).applyNodeOptions()
 try {
+  requireNodeVersion()
   const code = await runCommand(process.argv.slice(2))
   if (code !== undefined) process.exitCode = code
 } catch (error) {
-  // A native package without a build for this platform gets a one-line explanation instead of a stack trace.
-  const problem = platformProblem(error)
+  // An old Node.js, or a native package without a build for this platform, gets one line instead of a stack trace.
+  const problem = error instanceof NodeTooOld ? error.message : platformProblem(error)
   if (problem === undefined) throw error
   process.stderr.write(`${problem}\n`)
   process.exitCode = 1

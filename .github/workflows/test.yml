@@ -27,7 +27,8 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v6
         with:
-          node-version: 26
+          # The oldest release that `engines` allows. The other jobs have the newest.
+          node-version: '26.9'
           cache: npm
       - run: npm ci
       - run: npm test

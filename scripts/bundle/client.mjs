@@ -12,6 +12,8 @@ import { typesOf } from './types.mjs'
 
 const NAME = 'quorate-client'
 const ENTRY = 'connect'
+/** Only a server needs a later release: see src/base/node-version.ts. */
+const ENGINES = { node: '>=26' }
 
 /** A client encodes requests and decodes responses, so the other halves of the codecs can go. */
 const HALVES = [
@@ -119,14 +121,14 @@ function page(root, name) {
 }
 
 function manifest(root) {
-  const { version, license, engines } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+  const { version, license } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
   return {
     name: NAME,
     version,
     description: 'A typed etcd v3 client for Node.js, in one file without dependencies',
     license,
     type: 'module',
-    engines,
+    engines: ENGINES,
     sideEffects: false,
     main: './index.cjs',
     types: `./types/${ENTRY}.d.ts`,

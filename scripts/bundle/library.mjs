@@ -35,11 +35,14 @@ export async function library(root, options, outside) {
   }
 }
 
-/** Older versions of Node.js would fail later, with errors that name no reason. */
+/**
+ * Earlier major versions of Node.js would fail later, with errors that name no reason. The minor version matters only
+ * when a server starts (src/base/node-version.ts).
+ */
 const versionCheck = (root) => {
   const { engines } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
-  const needed = parseInt(/\d+/.exec(engines.node)[0], 10)
-  return `if (parseInt(process.versions.node, 10) < ${needed}) throw new Error('quorate needs Node.js ${needed} or newer. This is Node.js ' + process.versions.node + '.');\n`
+  const needed = engines.node.replace('>=', '')
+  return `if (parseInt(process.versions.node, 10) < ${parseInt(needed, 10)}) throw new Error('quorate needs Node.js ${needed} or newer. This is Node.js ' + process.versions.node + '. Upgrade Node.js.');\n`
 }
 
 /**

@@ -23,6 +23,7 @@ export {
 export { escapeKey, unescapeKey } from './key-text.ts'
 export * from './lent.ts'
 export { nearestName, unknownOption } from './nearest-name.ts'
+export * from './node-version.ts'
 export * from './origin.ts'
 export * from './parsed.ts'
 export { type Pem, type PemBlock, decodePem, firstPrivateKeyBlock, pemFailureHint, encodePem, readPem } from './pem.ts'

@@ -1,6 +1,6 @@
 // A member in this process, which can be stopped or killed and started again with its data.
 
-import type { MemberId } from '../../base/index.ts'
+import { type MemberId, requireNodeVersion } from '../../base/index.ts'
 import type { LocalChannel } from '../../api/invoker/index.ts'
 import { type ServerConfig, parseListenUrl, urlTexts } from '../config/index.ts'
 import { type BusyPoll, type Clock, type LogFields, type Logger, pause } from '../../env/index.ts'
@@ -65,7 +65,9 @@ export class EmbeddedMember {
   #started: Promise<void> | undefined
   readonly #watches = new WatchStreams()
 
+  /** @throws NodeTooOld */
   constructor(config: ServerConfig, parts: EmbeddedParts) {
+    requireNodeVersion()
     this.#parts = parts
     this.#logger = loggerTo(parts.logger, config)
     this.#runner = new ServerRunner(config, {

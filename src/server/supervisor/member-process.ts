@@ -10,7 +10,7 @@ import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import { errorText } from '../../base/index.ts'
+import { errorText, requireNodeVersion } from '../../base/index.ts'
 import { withoutListenerLimit } from '../../client/index.ts'
 import { pause } from '../../env/index.ts'
 import { stayAwake, systemClock } from '../../host/index.ts'
@@ -57,10 +57,11 @@ export class MemberProcess {
   #waitsFor: Wait | undefined
   #running: Promise<void> | undefined
 
-  /** @throws Error if the package has been bundled, or this is Deno */
+  /** @throws Error if the package has been bundled, or this is Deno or too old a Node.js */
   constructor(setup: MemberSetup, secrets: readonly string[], log: Log) {
     if (process.versions['deno'] !== undefined)
       throw new Error('a member needs Node.js; in Deno, give peers and secret but no address, to use members elsewhere')
+    requireNodeVersion()
     this.#setup = setup
     this.#log = log
     const isInherited = ([name, value = '']: [string, string | undefined]): boolean =>

@@ -1,6 +1,6 @@
 // Old versions of Node.js must be able to parse the first file that runs, so that it can tell the user.
 import { spawnSync } from 'node:child_process'
-import { cpSync, readFileSync, writeFileSync } from 'node:fs'
+import { cpSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parse } from 'acorn'
 import t from 'tap'
@@ -31,16 +31,49 @@ t.test('a Node.js that is too old gets a one-line error', async (t) => {
     scripts: Record<string, string>
   }
   const ofClone = ['start', 'test', 'prepare', 'build'].map((name) => scripts[name]!.split(' ').slice(1))
-  const run = (needed: number, words: string[]) => {
+  const run = (needed: string, words: string[]) => {
     writeFileSync(join(directory, 'package.json'), `{ "type": "module", "engines": { "node": ">=${needed}" } }`)
     return spawnSync(process.execPath, words, { cwd: directory, encoding: 'utf8' })
   }
-  const major = parseInt(process.versions.node, 10)
-  for (const words of [['bin/quorate.js'], ...ofClone]) {
-    const { status, stdout, stderr } = run(major + 1, words)
-    const error = `quorate needs Node.js ${major + 1} or newer. This is Node.js ${process.versions.node}.\n`
-    t.same([status, stdout, stderr], [1, '', error], words.join(' '))
+  const [major = 0, minor = 0] = process.versions.node.split('.').map(Number)
+  const refused = (needed: string, words: string[]): void => {
+    const { status, stdout, stderr } = run(needed, words)
+    const error = `quorate needs Node.js ${needed} or newer. This is Node.js ${process.versions.node}. Upgrade Node.js.\n`
+    t.same([status, stdout, stderr], [1, '', error], `${needed}: ${words.join(' ')}`)
   }
-  for (const needed of [major, major - 1])
-    t.equal(run(needed, ['-r', './bin/node-version.cjs', '-e', '0']).status, 0, `${needed}`)
+  for (const words of [['bin/quorate.js'], ...ofClone]) refused(`${major}.${minor + 1}`, words)
+  refused(`${major + 1}.0`, ['bin/quorate.js'])
+  for (const needed of [`${major}.${minor}`, `${major}`, `${major - 1}.${minor + 1}`])
+    t.equal(run(needed, ['-r', './bin/node-version.cjs', '-e', '0']).status, 0, needed)
+})
+
+const REFUSAL = 'quorate needs Node.js 26.9 or newer. This is Node.js 26.8.2. Upgrade Node.js.'
+
+/** Runs a Node.js that reports the last release which accepts a revoked intermediate CA. */
+function runEarly(cwd: string, words: readonly string[]) {
+  const early = "data:text/javascript,Object.defineProperty(process.versions, 'node', { value: '26.8.2' })"
+  return spawnSync(process.execPath, ['--import', early, ...words], { cwd, encoding: 'utf8', timeout: 60_000 })
+}
+
+t.test('an early Node.js 26 runs no program, also without bin/', async (t) => {
+  const directory = new Workbench(t).directory()
+  const program = runEarly(directory, [join(repositoryRoot, 'bundle/main.js'), '--version'])
+  t.same([program.status, program.stderr], [1, `${REFUSAL}\n`])
+  const child = runEarly(directory, [join(repositoryRoot, 'bundle/member.js')])
+  t.same([child.status, JSON.parse(child.stderr)], [1, { level: 'fatal', msg: REFUSAL }])
+})
+
+t.test('on an early Node.js 26, the library loads but starts no server', async (t) => {
+  const directory = new Workbench(t).directory()
+  const script = `
+    const { startEtcd, startCluster, startMember } = require(${JSON.stringify(join(repositoryRoot, 'bundle/index.cjs'))})
+    for (const start of [startEtcd(), startCluster(3), startMember({ dataDir: 'data' })])
+      start.then((started) => started.close(), (error) => console.log(error.message))`
+  t.equal(runEarly(directory, ['-e', script]).stdout, `${REFUSAL}\n`.repeat(3))
+  t.same(readdirSync(directory), [], 'and leaves no data directory')
+})
+
+t.test('the package of the client allows every Node.js 26', async (t) => {
+  const manifest: unknown = JSON.parse(readFileSync(join(repositoryRoot, 'bundle/client/package.json'), 'utf8'))
+  t.has(manifest, { engines: { node: '>=26' } })
 })
