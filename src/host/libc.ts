@@ -17,7 +17,6 @@ type Call = (...args: readonly (number | Uint8Array | readonly (Uint8Array | nul
 const [AF_UNIX, SOCK_DGRAM, SOCK_NONBLOCK, SOCK_CLOEXEC] = [1, 2, 0o4000, 0o2000000]
 const [LOCK_SH, LOCK_EX, LOCK_NB, F_OFD_SETLK] = [1, 2, 4, 37]
 const [F_RDLCK, F_WRLCK] = [0, 1]
-const [IPPROTO_TCP, TCP_KEEPINTVL, TCP_KEEPCNT] = [6, 5, 6]
 const PR_SET_NAME = 15
 const RUSAGE_THREAD = 1
 /** Position of `ru_nvcsw` among the 18 longs of `struct rusage`. `ru_nivcsw` follows it. */
@@ -98,14 +97,6 @@ function outcomeOf(results: readonly (number | undefined)[]): LockOutcome {
   const { EAGAIN, EACCES } = constants.errno
   if (results.includes(-EAGAIN) || results.includes(-EACCES)) return 'held'
   return results.includes(0) ? 'locked' : 'unsupported'
-}
-
-/** Sets the interval and the number of a TCP socket's keep-alive probes. Reports whether it could. */
-export function setTcpProbes(fd: number, intervalSeconds: number, count: number): boolean {
-  const setsockopt = bind('int setsockopt(int, int, int, const void *, unsigned int)')
-  const set = (option: number, value: number): boolean =>
-    setsockopt?.(fd, IPPROTO_TCP, option, new Uint8Array(Int32Array.of(value).buffer), 4) === 0
-  return set(TCP_KEEPINTVL, intervalSeconds) && set(TCP_KEEPCNT, count)
 }
 
 /** Names the calling thread, which for the main thread is the command in `ps`. Reports whether it could. */

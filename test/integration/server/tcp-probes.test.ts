@@ -8,14 +8,13 @@ import { type AddressInfo, type Server, connect, createServer } from 'node:net'
 import type * as Koffi from 'koffi'
 import t, { type Test } from 'tap'
 import { silentLogger } from '#src/env/index.ts'
-import { systemClock, withTcpProbes } from '#src/host/index.ts'
+import { systemClock } from '#src/host/index.ts'
 import { getFromMember, plainAgent, secureAgent } from '#src/net/index.ts'
 import { SocketSink } from '#src/telemetry/audit/socket-sink.ts'
 import { EndpointPool, PooledEndpoint } from '#src/tools/cli/tcp-gateway/endpoint-pool.ts'
 import { TcpProxy } from '#src/tools/cli/tcp-gateway/tcp-proxy.ts'
 import { seededRandom, until } from '#support/base.ts'
 import { FAR_MS } from '#support/env.ts'
-import { matches } from '#support/match.ts'
 import { connected, join, startMember } from '#support/net/peer.ts'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.ts'
 
@@ -96,11 +95,4 @@ t.test("the audit log's connection", { skip }, async (t) => {
   t.teardown(() => sink.close())
   await sink.write([Buffer.from('\n')])
   t.same(probes(), [ETCD])
-})
-
-t.test('without the binding, probes begin late', { skip }, async (t) => {
-  const socket = withTcpProbes(connect(await listen(t), '127.0.0.1'), undefined, () => false)
-  t.teardown(() => socket.destroy())
-  await once(socket, 'connect')
-  matches(t, probes(), [/^155\//])
 })
