@@ -2,8 +2,8 @@ import t from 'tap'
 import { type BlockCounts, FileSystemSpace } from './file-system-space.ts'
 
 const MIB = 2 ** 20
-const EXT4 = { type: 0xef53, bsize: 4096, blocks: 1_000_000, bfree: 60_000, bavail: 0 }
-const LARGE = { type: 0x65735546, bsize: MIB, blocks: 1024, bfree: 512, bavail: 512 }
+const EXT4 = { type: 0xef53, frsize: 4096, blocks: 1_000_000, bfree: 60_000, bavail: 0 }
+const VIRTIOFS = { type: 0x65735546, bsize: MIB, frsize: 4096, blocks: 1024, bfree: 512, bavail: 512 }
 /** Device 7:300. */
 const DEVICE = (1 << 20) | (7 << 8) | 44
 
@@ -28,9 +28,6 @@ t.test('the blocks that ext4 keeps are free for their owner alone', async (t) =>
   t.equal(await systemWith({ ...EXT4, type: 0x9123683e }).free(), 0, 'btrfs')
 })
 
-t.test('blocks are counted in frsize, or else in bsize, which virtiofs overstates', async (t) => {
-  t.equal(await systemWith({ ...LARGE, frsize: 4096 }).free(), 2 * MIB, 'virtiofs')
-  t.equal(await systemWith({ ...LARGE, frsize: MIB }).free(), 512 * MIB, 'NFS')
-  t.equal(await systemWith(LARGE).free(), 2 * MIB, 'virtiofs, where the runtime reports no frsize')
-  t.equal(await systemWith({ ...LARGE, type: 0x6969 }).free(), 512 * MIB, 'NFS there')
+t.test('blocks are counted in frsize, not in bsize, which virtiofs overstates', async (t) => {
+  t.equal(await systemWith(VIRTIOFS).free(), 2 * MIB)
 })

@@ -4,15 +4,11 @@
 import { readFile, statfs } from 'node:fs/promises'
 
 const EXT_TYPE = 0xef53
-/** Without `frsize`, as in Node.js 26.0, its `bsize` would make a full disk look 256 times as large. */
-const VIRTIOFS = { type: 0x65735546, bsize: 1024 * 1024, frsize: 4096 }
 /** Blocks that ext4 keeps even from root: 2 %, and at most 4096 (`ext4_set_resv_clusters` in Linux). */
 const extOwnBlocks = (blocks: number): number => Math.min(Math.ceil(blocks / 50), 4096)
 
-export interface BlockCounts extends Readonly<Record<'type' | 'bsize' | 'blocks' | 'bfree' | 'bavail', number>> {
-  /** The unit of the counts, where the runtime reports it. */
-  readonly frsize?: number
-}
+/** The counts are in units of `frsize`. On virtiofs, `bsize` would make a full disk look 256 times as large. */
+export type BlockCounts = Readonly<Record<'type' | 'frsize' | 'blocks' | 'bfree' | 'bavail', number>>
 
 export interface SpaceSources {
   statfs(path: string): Promise<BlockCounts>
@@ -36,12 +32,11 @@ export class FileSystemSpace {
   }
 
   async measure(path: string, device: number): Promise<{ totalBytes: number; freeBytes: number }> {
-    const { type, bsize, frsize, blocks, bfree, bavail } = await this.#sources.statfs(path)
-    const blockBytes = frsize || (type === VIRTIOFS.type && bsize === VIRTIOFS.bsize ? VIRTIOFS.frsize : bsize)
+    const { type, frsize, blocks, bfree, bavail } = await this.#sources.statfs(path)
     if (type === EXT_TYPE && !this.#ownership.has(device)) this.#ownership.set(device, this.#ownsKeptBlocks(device))
     const ownsKeptBlocks = type === EXT_TYPE && (await this.#ownership.get(device))
     const usable = ownsKeptBlocks ? Math.max(bavail, bfree - extOwnBlocks(blocks)) : bavail
-    return { totalBytes: blocks * blockBytes, freeBytes: usable * blockBytes }
+    return { totalBytes: blocks * frsize, freeBytes: usable * frsize }
   }
 
   /**
