@@ -1,10 +1,11 @@
 // Measures and collects the heaps of this process: V8's, and that of the C library, which holds the buffers.
 
 import { performance } from 'node:perf_hooks'
-import { getHeapStatistics, setFlagsFromString } from 'node:v8'
+import { getHeapStatistics } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { trimHeap } from './libc.ts'
 import { readText } from './machine.ts'
+import { setV8Flag } from './v8-flags.ts'
 import { Generations } from './v8-settings.ts'
 
 export interface Heap {
@@ -80,9 +81,9 @@ export class V8Heap implements Heap {
   collect(type: 'minor' | 'major'): void {
     // Free dead buffers within the collection. By default another thread does that later, so `bufferBytes` would still
     // count them.
-    setFlagsFromString('--no-concurrent-array-buffer-sweeping')
+    setV8Flag('concurrent-array-buffer-sweeping', false)
     this.#collector()({ type })
-    setFlagsFromString('--concurrent-array-buffer-sweeping')
+    setV8Flag('concurrent-array-buffer-sweeping', true)
   }
 
   /**
@@ -92,10 +93,10 @@ export class V8Heap implements Heap {
   startCollection(shrinks: boolean): void {
     // Making the function under these flags would begin the marking, and the call would then finish it in one pause.
     const gc = this.#collector()
-    const flags = ['stress-incremental-marking', ...(shrinks ? ['optimize-for-size'] : [])]
-    for (const flag of flags) setFlagsFromString(`--${flag}`)
+    const flags = ['stress-incremental-marking', ...(shrinks ? (['optimize-for-size'] as const) : [])] as const
+    for (const flag of flags) setV8Flag(flag, true)
     gc({ type: 'minor' })
-    for (const flag of flags) setFlagsFromString(`--no-${flag}`)
+    for (const flag of flags) setV8Flag(flag, false)
   }
 
   trim(): void {
@@ -104,7 +105,7 @@ export class V8Heap implements Heap {
 
   #collector(): Collect {
     if (this.#collect === undefined) {
-      setFlagsFromString('--expose-gc')
+      setV8Flag('expose-gc', true)
       this.#collect = runInNewContext('gc') as Collect
     }
     return this.#collect

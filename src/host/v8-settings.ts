@@ -1,7 +1,8 @@
 // Tunes V8 for a server whose objects mostly live for one request. docs/internals/runtime.md has the gain of each flag.
 
 import { type PerformanceEntry, PerformanceObserver, constants } from 'node:perf_hooks'
-import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
+import { getHeapSpaceStatistics } from 'node:v8'
+import { setV8Flag } from './v8-flags.ts'
 
 /**
  * Disables allocation-site pretenuring. When nearly all objects from one place in the code survive a collection, as
@@ -10,7 +11,7 @@ import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
  * set at run time.
  */
 export const disablePretenuring = (): void => {
-  setFlagsFromString('--no-allocation-site-pretenuring')
+  setV8Flag('allocation-site-pretenuring', false)
 }
 
 /**
@@ -25,7 +26,7 @@ const LIMITED_CALLS = 12_000
  */
 export const delayTurboFan = (cores: number): void => {
   if (cores >= 1 || isGiven(/invocation[-_]count/)) return
-  setFlagsFromString(`--invocation-count-for-turbofan=${Math.round(LIMITED_CALLS / Math.max(cores, 1 / 8))}`)
+  setV8Flag('invocation-count-for-turbofan', Math.round(LIMITED_CALLS / Math.max(cores, 1 / 8)))
 }
 
 /**
@@ -59,10 +60,10 @@ export class Generations {
     const factor = nowMs - this.#resizedMs < FREQUENT_MS ? growthFactor(newSpaceBytes(), youngBytes) : 1
     this.#resizedMs = nowMs
     if (this.#setsYoung && factor !== this.#youngFactor)
-      setFlagsFromString(`--semi-space-growth-factor=${(this.#youngFactor = factor)}`)
+      setV8Flag('semi-space-growth-factor', (this.#youngFactor = factor))
     // Leave the flag as it is if the value changes by less than a tenth.
     if (this.#setsOld && Math.abs(oldPercent - this.#oldPercent) >= this.#oldPercent / 10)
-      setFlagsFromString(`--heap-growing-percent=${(this.#oldPercent = oldPercent)}`)
+      setV8Flag('heap-growing-percent', (this.#oldPercent = oldPercent))
   }
 }
 
