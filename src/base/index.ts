@@ -30,6 +30,7 @@ export { type Pem, type PemBlock, decodePem, firstPrivateKeyBlock, pemFailureHin
 export { warnOfPem } from './pem-warnings.ts'
 export { poison, startPoisoning } from './poison.ts'
 export { quote, quotedCharacter } from './quote.ts'
+export * from './read-only.ts'
 export * from './revision-bump.ts'
 export { RingQueue } from './ring-queue.ts'
 export { REDACTED, shownArguments, withoutSecrets } from './secrets.ts'

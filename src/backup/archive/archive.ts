@@ -1,6 +1,7 @@
 // Read access to a backup archive: its timelines (see names.ts), and the revisions and times that their change logs
 // cover. A log is scanned when it is first needed, and the result is cached.
 
+import { readOnly } from '../../base/index.ts'
 import { KeyRefused } from '../../env/index.ts'
 import { type LogScan, type RevisionAtTime, readRevisionTimes, scanLog } from './log-scan.ts'
 import { type FullSnapshotFile, type ArchiveLog, type Timeline, timelinesOf } from './names.ts'
@@ -152,12 +153,8 @@ export class Archive {
   }
 
   async *#marks({ name }: ArchiveLog): AsyncGenerator<RevisionAtTime, void, undefined> {
-    const reader = await this.store.open(name)
-    try {
-      for await (const marks of readRevisionTimes(reader)) yield* marks
-    } finally {
-      await reader.close()
-    }
+    await using reader = readOnly(await this.store.open(name))
+    for await (const marks of readRevisionTimes(reader)) yield* marks
   }
 }
 

@@ -1,5 +1,6 @@
 // Lists and verifies the contents of an archive.
 
+import { readOnly } from '../../base/index.ts'
 import type { KeyRefused } from '../../env/index.ts'
 import { type VerifyFinding, runVerifyCheck } from '../snapshot/index.ts'
 import type { Archive } from './archive.ts'
@@ -70,16 +71,12 @@ export async function* verifyArchive(archive: Archive): AsyncGenerator<VerifyFin
 }
 
 const factsOfFull = async ({ store }: Archive, full: FullSnapshotFile): Promise<VerifyFinding['facts']> => {
-  const file = await store.open(full.name)
-  try {
-    const database = await openFullSnapshot(full, file)
-    await database.file.check(() => undefined)
-    let rows = 0
-    for await (const slice of database.revisions()) rows += slice.length
-    return { revision: full.revision, rows }
-  } finally {
-    await file.close()
-  }
+  await using file = readOnly(await store.open(full.name))
+  const database = await openFullSnapshot(full, file)
+  await database.file.check(() => undefined)
+  let rows = 0
+  for await (const slice of database.revisions()) rows += slice.length
+  return { revision: full.revision, rows }
 }
 
 const factsOfLog = async (archive: Archive, log: ArchiveLog): Promise<VerifyFinding['facts']> => {

@@ -4,7 +4,7 @@
 // Only existing keys are compared, since compactions and the TTLs of leases differ harmlessly. Both sides are compacted
 // by the code that restores, and then yield their keys in the order of their revisions.
 
-import { equalBytes, errorText, printableKey } from '../../base/index.ts'
+import { equalBytes, errorText, printableKey, readOnly } from '../../base/index.ts'
 import { KeyValueView } from '../../proto/index.ts'
 import { decodeRevisionRow, planSnapshotFile } from '../../storage/index.ts'
 import type { VerifyFinding, StoredState } from '../snapshot/index.ts'
@@ -108,20 +108,12 @@ const replay = async (
     historyBytesMax: 0,
     bumpRevision: 0,
   }
-  const restored = await openMergedState(source, base, logRanges, live)
-  try {
-    const saved = await openMergedState(source, next, [], live)
-    try {
-      const difference = await firstDifference(restored.state, saved.state)
-      return difference === undefined
-        ? { facts: { from: base.revision, to: revision, compared: saved.state.keys }, problem: undefined }
-        : { facts: {}, problem: `does not give ${next.name}: ${difference}. ${adviceFor(base, next)}` }
-    } finally {
-      await saved.close()
-    }
-  } finally {
-    await restored.close()
-  }
+  await using restored = readOnly(await openMergedState(source, base, logRanges, live))
+  await using saved = readOnly(await openMergedState(source, next, [], live))
+  const difference = await firstDifference(restored.state, saved.state)
+  return difference === undefined
+    ? { facts: { from: base.revision, to: revision, compared: saved.state.keys }, problem: undefined }
+    : { facts: {}, problem: `does not give ${next.name}: ${difference}. ${adviceFor(base, next)}` }
 }
 
 const adviceFor = ({ revision: from }: FullSnapshotFile, { revision: to }: FullSnapshotFile): string =>

@@ -1,5 +1,6 @@
 // Opens a point in time of an archive as a state that can be written to a data directory.
 
+import { readOnly } from '../../base/index.ts'
 import {
   type PointInTime,
   findCoveringLogs,
@@ -94,12 +95,8 @@ export const verifyFullSnapshot = async (
   store: ArchiveSource,
   full: FullSnapshotFile,
 ): Promise<{ isAuthEnabled: boolean }> => {
-  const file = await store.open(full.name)
-  try {
-    return { isAuthEnabled: (await (await openFullSnapshot(full, file)).auth()).enabled }
-  } finally {
-    await file.close()
-  }
+  await using file = readOnly(await store.open(full.name))
+  return { isAuthEnabled: (await (await openFullSnapshot(full, file)).auth()).enabled }
 }
 
 export type MergedStateOptions = Omit<MergeSource, 'database' | 'changes'>

@@ -2,6 +2,7 @@
 // begins its own. The cluster ID alone proves nothing: clusters with equal flags have equal IDs.
 
 import { crc32c } from '@node-rs/crc32'
+import { readOnly } from '../../base/index.ts'
 import { EtcdDatabase, encodeRevisionKey, openSnapshot } from '../../storage/index.ts'
 import type { Archive } from './archive.ts'
 import { readRevisionRun } from './log-scan.ts'
@@ -100,19 +101,15 @@ async function loggedDigestAt(
   if (log === undefined) return undefined
   const run = (await archive.scan(log)).runs.find(({ after, to }) => after < revision && revision <= to)
   if (run === undefined) return undefined
-  const reader = await archive.store.open(log.name)
-  try {
-    const digest = { puts: 0, deletes: 0 }
-    for await (const changes of readRevisionRun(reader, run, revision - 1, revision, [])) {
-      for (const { isDelete, keyValue } of changes) {
-        if (isDelete) digest.deletes = crc32c(keyValue, digest.deletes)
-        else digest.puts = crc32c(keyValue, digest.puts)
-      }
+  await using reader = readOnly(await archive.store.open(log.name))
+  const digest = { puts: 0, deletes: 0 }
+  for await (const changes of readRevisionRun(reader, run, revision - 1, revision, [])) {
+    for (const { isDelete, keyValue } of changes) {
+      if (isDelete) digest.deletes = crc32c(keyValue, digest.deletes)
+      else digest.puts = crc32c(keyValue, digest.puts)
     }
-    return digest
-  } finally {
-    await reader.close()
   }
+  return digest
 }
 
 const compactRevisionOf = async (database: EtcdDatabase): Promise<number> => {
@@ -126,10 +123,6 @@ async function withDatabase<T>(
   { name }: FullSnapshotFile,
   use: (database: EtcdDatabase) => Promise<T>,
 ): Promise<T> {
-  const file = await store.open(name)
-  try {
-    return await use(await EtcdDatabase.open((await openSnapshot(file, true)).database))
-  } finally {
-    await file.close()
-  }
+  await using file = readOnly(await store.open(name))
+  return await use(await EtcdDatabase.open((await openSnapshot(file, true)).database))
 }

@@ -1,5 +1,6 @@
 // Byte access to a file, with read-ahead.
 
+import { readOnly } from '../../base/index.ts'
 import type { FileHandle, FileSystem } from '../../env/index.ts'
 
 export interface ByteSource {
@@ -24,12 +25,8 @@ export const fileSource = async (path: string, file: FileHandle): Promise<ByteSo
 
 /** Calls `use` with a source on the file at `path`, which is closed afterwards. */
 export async function withSource<T>(fs: FileSystem, path: string, use: (source: ByteSource) => Promise<T>): Promise<T> {
-  const file = await fs.open(path, 'read')
-  try {
-    return await use(await fileSource(path, file))
-  } finally {
-    await file.close()
-  }
+  await using file = readOnly(await fs.open(path, 'read'))
+  return await use(await fileSource(path, file))
 }
 
 /** Wraps bytes in memory as a source. They must not change afterwards. */

@@ -9,7 +9,7 @@
 
 import { open, readdir, readFile, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { concatBytes, errorCode, poison } from '../../base/index.ts'
+import { concatBytes, errorCode, poison, readOnly } from '../../base/index.ts'
 import { StoreFileCorrupt } from '../../env/index.ts'
 import { MalformedFile } from './byte-reader.ts'
 import { fileStem, syncDirectory, writeDurably } from './level-files.ts'
@@ -143,17 +143,13 @@ class TableBuffer {
   /** Reads a table; the result is valid until the next call. */
   async read(path: string): Promise<Uint8Array> {
     poison?.(this.#bytes)
-    const file = await open(path, 'r')
-    try {
-      const { size } = await file.stat()
-      if (this.#bytes.length < size) this.#bytes = Buffer.allocUnsafeSlow(size)
-      let end = 0
-      for (let count = -1; end < size && count !== 0; end += count)
-        count = (await file.read(this.#bytes, end, size - end, end)).bytesRead
-      return this.#bytes.subarray(0, end)
-    } finally {
-      await file.close()
-    }
+    await using file = readOnly(await open(path, 'r'))
+    const { size } = await file.stat()
+    if (this.#bytes.length < size) this.#bytes = Buffer.allocUnsafeSlow(size)
+    let end = 0
+    for (let count = -1; end < size && count !== 0; end += count)
+      count = (await file.read(this.#bytes, end, size - end, end)).bytesRead
+    return this.#bytes.subarray(0, end)
   }
 }
 

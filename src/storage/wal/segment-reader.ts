@@ -13,6 +13,7 @@
 // Differs: etcd repairs the second; here it is refused, because entries that a client saw acknowledged may follow it.
 
 import { crc32c } from '@node-rs/crc32'
+import { readOnly } from '../../base/index.ts'
 import type { FileHandle, FileSystem } from '../../env/index.ts'
 import { MalformedRecord, WalCorrupt } from '../format/errors.ts'
 import {
@@ -51,17 +52,13 @@ export const readSegment = async (
   crc: number,
   visitor: RecordVisitor,
 ): Promise<SegmentEnd> => {
-  const file = await fs.open(path, 'read')
-  try {
-    const unseal = (inner: RecordVisitor): RecordVisitor => decryptingVisitor(inner, fs.sealer, path)
-    const reader = new SegmentReader(path, file, await file.sizeBytes(), isLast, crc)
-    const end = await reader.read(unseal(visitor))
-    // Only the last segment's tail needs a check. If an earlier one lost records, the next one's first CRC will not
-    // match.
-    return isLast ? await reader.checkRest(end, unseal) : end
-  } finally {
-    await file.close()
-  }
+  await using file = readOnly(await fs.open(path, 'read'))
+  const unseal = (inner: RecordVisitor): RecordVisitor => decryptingVisitor(inner, fs.sealer, path)
+  const reader = new SegmentReader(path, file, await file.sizeBytes(), isLast, crc)
+  const end = await reader.read(unseal(visitor))
+  // Only the last segment's tail needs a check. If an earlier one lost records, the next one's first CRC will not
+  // match.
+  return isLast ? await reader.checkRest(end, unseal) : end
 }
 
 /**
@@ -76,14 +73,10 @@ export async function readRecords(
   crc: number,
   visitor: RecordVisitor,
 ): Promise<void> {
-  const file = await fs.open(path, 'read')
-  try {
-    const reader = new SegmentReader(path, file, await file.sizeBytes(), false, crc)
-    const { offset } = await reader.read(decryptingVisitor(visitor, fs.sealer, path), start, end)
-    if (offset < end) throw new WalCorrupt(path, 'records are missing', offset)
-  } finally {
-    await file.close()
-  }
+  await using file = readOnly(await fs.open(path, 'read'))
+  const reader = new SegmentReader(path, file, await file.sizeBytes(), false, crc)
+  const { offset } = await reader.read(decryptingVisitor(visitor, fs.sealer, path), start, end)
+  if (offset < end) throw new WalCorrupt(path, 'records are missing', offset)
 }
 
 export class SegmentReader {

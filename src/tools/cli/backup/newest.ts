@@ -12,7 +12,7 @@ import {
   SealedStore,
 } from '../../../backup/archive/index.ts'
 import { withBumpedRevision, asSnapshotStream, saveSnapshot } from '../../../backup/snapshot/index.ts'
-import { REVISION_BUMP } from '../../../base/index.ts'
+import { REVISION_BUMP, readOnly } from '../../../base/index.ts'
 import type { Archives } from '../../../server/index.ts'
 import { planSnapshotFile } from '../../../storage/index.ts'
 import { readEncryptionKeys } from '../common/encryption-keys.ts'
@@ -50,35 +50,33 @@ export const archivesForBootstrap: Archives = {
       if (typeof span !== 'string') return { refusal: span.automatic }
       const corruptions: Error[] = []
       const bumpRevision = flags['quorate-bump-revision']
-      const point = await openPointInTime({
-        archive,
-        target,
-        timeline: span,
-        bumpRevision,
-        onCorruption: (error) => void corruptions.push(error),
-      })
-      try {
-        if (corruptions.length > 0 && !point.state.isAuthEnabled) throw loginMayBeLost(corruptions[0]!)
-        corruptions.forEach(warnOfCorruption(logger))
-        const { timeMs: endMs } = await archive.endOf(point.timeline)
-        checkEnd(endMs)
-        for (const { id, fulls, logs } of timeMs === undefined ? archive.timelines : []) {
-          if (fulls.length > 0 || logs.every(({ timeMs }) => timeMs < endMs)) continue
-          logger.warn('later changes cannot be restored: their span has no full snapshot', { span: id })
-        }
-        const by = bumpRevision === REVISION_BUMP ? revisionBumpPastArchive(archive, point.revision) : bumpRevision
-        const { buckets } = withBumpedRevision(point.state, by)
-        await saveSnapshot(fs, path, asSnapshotStream(await planSnapshotFile(buckets)))
-        const authentication = point.state.isAuthEnabled ? 'on' : 'off'
-        logger.info('read the state of the archive', {
-          span: point.timeline.id,
-          keys: point.state.keys,
-          authentication,
-        })
-        return point.revision
-      } finally {
-        await point.close()
+      await using point = readOnly(
+        await openPointInTime({
+          archive,
+          target,
+          timeline: span,
+          bumpRevision,
+          onCorruption: (error) => void corruptions.push(error),
+        }),
+      )
+      if (corruptions.length > 0 && !point.state.isAuthEnabled) throw loginMayBeLost(corruptions[0]!)
+      corruptions.forEach(warnOfCorruption(logger))
+      const { timeMs: endMs } = await archive.endOf(point.timeline)
+      checkEnd(endMs)
+      for (const { id, fulls, logs } of timeMs === undefined ? archive.timelines : []) {
+        if (fulls.length > 0 || logs.every(({ timeMs }) => timeMs < endMs)) continue
+        logger.warn('later changes cannot be restored: their span has no full snapshot', { span: id })
       }
+      const by = bumpRevision === REVISION_BUMP ? revisionBumpPastArchive(archive, point.revision) : bumpRevision
+      const { buckets } = withBumpedRevision(point.state, by)
+      await saveSnapshot(fs, path, asSnapshotStream(await planSnapshotFile(buckets)))
+      const authentication = point.state.isAuthEnabled ? 'on' : 'off'
+      logger.info('read the state of the archive', {
+        span: point.timeline.id,
+        keys: point.state.keys,
+        authentication,
+      })
+      return point.revision
     }),
   hasOrder: (from, id) => withStore(from, (store) => hasOrder(store, id)),
   recordOrder: (from, id) =>

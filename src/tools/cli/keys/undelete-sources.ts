@@ -2,7 +2,16 @@
 
 import type { RecoveryTarget } from '../../../backup/archive/index.ts'
 import type { SnapshotChange } from '../../../backup/snapshot/index.ts'
-import { type Key, TextMap, bytesOfKey, equalBytes, errorText, keyOf, prefixEndBytes } from '../../../base/index.ts'
+import {
+  type Key,
+  TextMap,
+  bytesOfKey,
+  equalBytes,
+  errorText,
+  keyOf,
+  prefixEndBytes,
+  readOnly,
+} from '../../../base/index.ts'
 import { decodeKeyValue, type mvccpb, quoratepb } from '../../../proto/index.ts'
 import type { ByteSource } from '../../../storage/index.ts'
 import type { WarningLogger } from '../backup/restore-warnings.ts'
@@ -227,26 +236,24 @@ async function* archivedKeys(
   const archive = await Archive.open(await openArchiveToRead(flags))
   const span = await chooseSpan(archive, target, flags.text('span') || undefined)
   if (typeof span !== 'string') throw new CommandFailed(span.manual)
-  const point = await openPointInTime({
-    archive,
-    target,
-    timeline: span,
-    // Without history, the state has one row for each key.
-    historyBytesMax: 0,
-    bumpRevision: 0,
-    onCorruption: warnOfCorruption({ warn }),
-  })
-  try {
-    for await (const rows of point.state.buckets.find(({ name }) => name === 'key')!.rows()) {
-      yield rows
-        .map(decodeRevisionRow)
-        .filter(({ tombstone, keyValue }) => !tombstone && keyValue.length > 0)
-        .map(({ keyValue }) => decodeKeyValue(keyValue))
-        .filter(({ key }) => isSelected(selection, key))
-        .map(known)
-    }
-  } finally {
-    await point.close()
+  await using point = readOnly(
+    await openPointInTime({
+      archive,
+      target,
+      timeline: span,
+      // Without history, the state has one row for each key.
+      historyBytesMax: 0,
+      bumpRevision: 0,
+      onCorruption: warnOfCorruption({ warn }),
+    }),
+  )
+  for await (const rows of point.state.buckets.find(({ name }) => name === 'key')!.rows()) {
+    yield rows
+      .map(decodeRevisionRow)
+      .filter(({ tombstone, keyValue }) => !tombstone && keyValue.length > 0)
+      .map(({ keyValue }) => decodeKeyValue(keyValue))
+      .filter(({ key }) => isSelected(selection, key))
+      .map(known)
   }
 }
 
