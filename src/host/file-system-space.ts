@@ -33,8 +33,8 @@ export class FileSystemSpace {
 
   async measure(path: string, device: number): Promise<{ totalBytes: number; freeBytes: number }> {
     const { type, frsize, blocks, bfree, bavail } = await this.#sources.statfs(path)
-    if (type === EXT_TYPE && !this.#ownership.has(device)) this.#ownership.set(device, this.#ownsKeptBlocks(device))
-    const ownsKeptBlocks = type === EXT_TYPE && (await this.#ownership.get(device))
+    const ownsKeptBlocks =
+      type === EXT_TYPE && (await this.#ownership.getOrInsertComputed(device, () => this.#ownsKeptBlocks(device)))
     const usable = ownsKeptBlocks ? Math.max(bavail, bfree - extOwnBlocks(blocks)) : bavail
     return { totalBytes: blocks * frsize, freeBytes: usable * frsize }
   }

@@ -217,10 +217,7 @@ const checked = (result: number, what: string): number => {
 const bound = new Map<string, Call | undefined>()
 let binding: { readonly koffi: typeof Koffi; readonly libc: Koffi.LibraryHandle } | 'missing' | undefined
 
-function bind(prototype: string): Call | undefined {
-  if (!bound.has(prototype)) bound.set(prototype, declare(prototype))
-  return bound.get(prototype)
-}
+const bind = (prototype: string): Call | undefined => bound.getOrInsertComputed(prototype, declare)
 
 function declare(prototype: string): Call | undefined {
   if (process.platform !== 'linux' || binding === 'missing') return undefined

@@ -339,9 +339,7 @@ const valuesIn = (fields: readonly HeadField[]): Map<string, string[]> => {
   const values = new Map<string, string[]>()
   for (const { name, known, value } of fields) {
     if (!(TOKEN.test(name) || TOKEN.test(name.replaceAll(' ', 'x'))) || CONTROL.test(value)) throw new RefusedRequest()
-    const others = values.get(known)
-    if (others === undefined) values.set(known, [value])
-    else others.push(value)
+    values.getOrInsert(known, []).push(value)
   }
   return values
 }

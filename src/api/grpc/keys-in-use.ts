@@ -29,8 +29,7 @@ export class LockKeysInUse {
   /** Registers a call; `end` must be called once for each. */
   begin(key: Uint8Array): LockKeyUse {
     const name = keyOf(key)
-    const use = this.#uses.get(name) ?? { written: undefined, isGranted: false, calls: 0 }
-    this.#uses.set(name, use)
+    const use = this.#uses.getOrInsert(name, { written: undefined, isGranted: false, calls: 0 })
     use.calls++
     return use
   }

@@ -190,13 +190,7 @@ const forClients = async (source: HealthSource, read: Promise<void>): Promise<vo
  * `AbortSignal.timeout` cannot be canceled, so it would keep a timer for each probe that has been answered.
  */
 export const withTimeout = async <T>(work: Promise<T>, timeoutMs: number, message: string): Promise<T> => {
-  let timer: NodeJS.Timeout | undefined
-  const limit = new Promise<never>((_resolve, reject) => {
-    timer = setTimeout(() => reject(new Error(message)), timeoutMs).unref()
-  })
-  try {
-    return await Promise.race([work, limit])
-  } finally {
-    clearTimeout(timer)
-  }
+  const limit = Promise.withResolvers<never>()
+  using _timer = setTimeout(() => limit.reject(new Error(message)), timeoutMs).unref()
+  return await Promise.race([work, limit.promise])
 }

@@ -160,11 +160,7 @@ export class Archive {
 
 export const logsByWriter = (logs: readonly ArchiveLog[]): readonly (readonly ArchiveLog[])[] => {
   const writers = new Map<string, ArchiveLog[]>()
-  for (const log of logs) {
-    const known = writers.get(log.writer)
-    if (known === undefined) writers.set(log.writer, [log])
-    else known.push(log)
-  }
+  for (const log of logs) writers.getOrInsert(log.writer, []).push(log)
   return [...writers.values()]
 }
 

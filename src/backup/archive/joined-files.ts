@@ -43,10 +43,7 @@ export class JoinedFiles {
     for (const { name, sizeBytes } of await this.#stored.list()) {
       const part = parseLogPartName(name)
       if (part === undefined) sizes.set(name, sizeBytes)
-      else {
-        if (!found.has(part.log)) found.set(part.log, [])
-        found.get(part.log)!.push({ name, start: part.start, end: part.start + sizeBytes })
-      }
+      else found.getOrInsert(part.log, []).push({ name, start: part.start, end: part.start + sizeBytes })
     }
     for (const [name, extents] of found) {
       // Prefer the finished log to a part of equal size, which is about to be removed. The stable sort keeps it first.

@@ -70,11 +70,8 @@ export const logName = (after: number, timeMs: number, timeline: string, writer:
 /** Groups the files by timeline, ascending by the time of the first file. Ignores files with other names. */
 export const timelinesOf = (files: readonly ArchiveFile[]): Timeline[] => {
   const timelines = new Map<string, { id: string; fulls: FullSnapshotFile[]; logs: ArchiveLog[] }>()
-  const timelineOf = (id: string): { fulls: FullSnapshotFile[]; logs: ArchiveLog[] } => {
-    const timeline = timelines.get(id) ?? { id, fulls: [], logs: [] }
-    timelines.set(id, timeline)
-    return timeline
-  }
+  const timelineOf = (id: string): { fulls: FullSnapshotFile[]; logs: ArchiveLog[] } =>
+    timelines.getOrInsert(id, { id, fulls: [], logs: [] })
   for (const file of files) {
     const full = FULL.exec(file.name)
     const log = LOG.exec(file.name)

@@ -66,8 +66,6 @@ export class AlarmSet {
   }
 
   #add(alarm: etcdserverpb.AlarmMember): void {
-    const ofType = this.#active.get(alarm.alarm)
-    if (ofType === undefined) this.#active.set(alarm.alarm, new Map([[alarm.memberId, alarm]]))
-    else ofType.set(alarm.memberId, alarm)
+    this.#active.getOrInsert(alarm.alarm, new Map()).set(alarm.memberId, alarm)
   }
 }

@@ -218,7 +218,7 @@ export class CorruptionChecks {
         logger.warn("Skipped peer's hash", { ...fields, 'peer-id': hexId(id), reason })
         continue
       }
-      membersOf.set(hash.hash, [...(membersOf.get(hash.hash) ?? []), id])
+      membersOf.getOrInsert(hash.hash, []).push(id)
     }
     if (membersOf.size === 1) {
       const checked = {
@@ -300,7 +300,7 @@ function oddOneOf(self: MemberId, own: HashKvResult, reports: readonly HashRepor
   const membersOf = new Map<number, MemberId[]>([[own.hash, [self]]])
   for (const { id, hash } of reports) {
     if (hash?.kind !== 'ok' || hash.compactRevision !== own.compactRevision) return undefined
-    membersOf.set(hash.hash, [...(membersOf.get(hash.hash) ?? []), id])
+    membersOf.getOrInsert(hash.hash, []).push(id)
   }
   const [fewer, more] = [...membersOf.values()].sort((a, b) => a.length - b.length)
   return membersOf.size === 2 && fewer!.length === 1 && more!.length > 1 ? fewer![0] : undefined

@@ -75,8 +75,7 @@ interface Latch {
 }
 
 function newLatch(): Latch {
-  let end = (): void => undefined
-  const over = new Promise<void>((resolve) => (end = resolve))
+  const { promise: over, resolve: end } = Promise.withResolvers<void>()
   return { over, end }
 }
 

@@ -76,7 +76,7 @@ export const DYNAMIC_START = STATIC_TABLE.length + 1
 const indexes = new Map<string, number>()
 for (const [i, field] of STATIC_TABLE.entries()) {
   indexes.set(`${field.name}\0${field.value}`, i + 1)
-  if (!indexes.has(field.name)) indexes.set(field.name, i + 1)
+  indexes.getOrInsert(field.name, i + 1)
 }
 
 /** Returns the index of the entry with this name and value; 0 when there is none. */

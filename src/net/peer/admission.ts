@@ -76,11 +76,7 @@ export class AdmittedStreams implements ClusterView {
       return code
     }
     this.#nameless.delete(stream)
-    let streams = this.#streams.get(hello.fromId)
-    if (streams === undefined) {
-      streams = new Set()
-      this.#streams.set(hello.fromId, streams)
-    }
+    const streams = this.#streams.getOrInsert(hello.fromId, new Set())
     streams.add(stream)
     // A new stream replaces the member's old one for the same lane, whose end we may not have noticed yet.
     if (stream.lane !== Lane.LANE_CALLBACK) {

@@ -45,7 +45,7 @@ function table(flags: readonly Flag[]): string {
 function inertByReason(settings: readonly (readonly [name: string, effect: FlagEffect])[]): string {
   const names = new Map<string, string[]>()
   for (const [name, effect] of settings) {
-    if (effect.state === 'inert') names.set(effect.reason, [...(names.get(effect.reason) ?? []), name])
+    if (effect.state === 'inert') names.getOrInsert(effect.reason, []).push(name)
   }
   return [...names].map(([reason, group]) => `- ${codeList(group)}: ${escaped(reason)}.`).join('\n')
 }

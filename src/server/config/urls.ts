@@ -78,9 +78,7 @@ export const parseCluster = (text: string): ParseResult<ReadonlyMap<string, read
     const name = cut < 0 ? item : item.slice(0, cut)
     const url = parseListenUrl(cut < 0 ? '' : item.slice(cut + 1))
     if (!url.ok) return url
-    const known = members.get(name)
-    if (known === undefined) members.set(name, [url.value])
-    else known.push(url.value)
+    members.getOrInsert(name, []).push(url.value)
   }
   for (const urls of members.values()) urls.sort((a, b) => compareText(a.text, b.text))
   return parseSuccess(members)

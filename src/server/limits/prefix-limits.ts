@@ -123,8 +123,7 @@ export class PrefixLimits {
       const more = Math.max(0, bytes - (before ?? 0))
       counted.set(key, (before ?? 0) + more)
       for (let meter: PrefixMeter | undefined = innermost; meter !== undefined; meter = meter.parent) {
-        const demand = demands.get(meter) ?? { keys: 0, bytes: 0, writes: 0 }
-        demands.set(meter, demand)
+        const demand = demands.getOrInsert(meter, { keys: 0, bytes: 0, writes: 0 })
         if (before === undefined) demand.writes++
         if (before === undefined && isNew) demand.keys++
         demand.bytes += more

@@ -455,9 +455,7 @@ export class MemoryBudget {
   }
 
   #metersOf(holder: MemoryHolderName | ClientMemoryHolder): Meter[] {
-    let meters = this.#meters.get(holder)
-    if (meters === undefined) this.#meters.set(holder, (meters = []))
-    return meters
+    return this.#meters.getOrInsert(holder, [])
   }
 }
 

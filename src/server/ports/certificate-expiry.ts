@@ -51,7 +51,7 @@ export class CertificateExpiry {
   readonly #lists = new Map<string, RevocationFile>()
 
   watch(file: string, content: Content): void {
-    if (!this.#files.has(file)) this.#files.set(file, { content, ends: [] })
+    this.#files.getOrInsert(file, { content, ends: [] })
   }
 
   watchList(list: RevocationFile): void {

@@ -49,7 +49,7 @@ export function hasSplitRow(tables: readonly Table[]): boolean {
   const rowOf = (key: Uint8Array): string => keyOf(key.subarray(0, -VERSION_BYTES))
   const versionOf = (key: Uint8Array): bigint => Buffer.from(key.subarray(-VERSION_BYTES)).readBigUint64LE()
   const ending = new Map<string, Table[]>()
-  for (const table of sorted) ending.set(rowOf(table.largest), [...(ending.get(rowOf(table.largest)) ?? []), table])
+  for (const table of sorted) ending.getOrInsert(rowOf(table.largest), []).push(table)
   return sorted.some(({ level, smallest }) =>
     ending
       .get(rowOf(smallest))

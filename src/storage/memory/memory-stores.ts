@@ -17,9 +17,7 @@ export class MemoryStores implements BackendDirectories {
   }
 
   async open(directory: StoreDirectory): Promise<Backend> {
-    const store = this.#stores.get(directory) ?? new VolatileBackend(this.#disk)
-    this.#stores.set(directory, store)
-    return store
+    return this.#stores.getOrInsertComputed(directory, () => new VolatileBackend(this.#disk))
   }
 
   async sync(): Promise<void> {}

@@ -88,13 +88,11 @@ export class SpanExporter {
   async #close(): Promise<void> {
     const { clock } = this.#options
     this.#timer?.cancel()
-    let late: Timer | undefined
-    const isLate = new Promise<boolean>((resolve) => {
-      late = clock.after(EXPORT_LIMITS.closeMs, () => resolve(false))
-    })
+    const { promise: isLate, resolve } = Promise.withResolvers<boolean>()
+    const late = clock.after(EXPORT_LIMITS.closeMs, () => resolve(false))
     let isTaken = (await Promise.race([this.#sending, isLate])) ?? true
     while (isTaken && this.#queue.length > 0) isTaken = await Promise.race([this.#send(), isLate])
-    late?.cancel()
+    late.cancel()
     this.#channel?.close()
   }
 

@@ -47,8 +47,7 @@ export class KeepAliveProxy {
   open(call: StreamCall<Response>): StreamHandler<Request> {
     const headers = headersOf(call)
     const name = JSON.stringify(headers)
-    const lane = this.#lanes.get(name) ?? new KeepAliveLane(this.#upstream, this.#clock, headers)
-    this.#lanes.set(name, lane)
+    const lane = this.#lanes.getOrInsertComputed(name, () => new KeepAliveLane(this.#upstream, this.#clock, headers))
     lane.calls.add(call)
     const renewals = new RingQueue<RelayedRenewal>()
     let isHalfClosed = false

@@ -83,20 +83,18 @@ export class Upstream implements ExchangeContext {
   ): Promise<Res> {
     const bytes = this.encode(method, request)
     caller.signal.throwIfAborted()
-    let exchange: UnaryExchange | undefined
-    const responded = new Promise<Uint8Array>((resolve, reject) => {
-      const outcome: OutcomeListener = {
-        wholeBytesMax: Infinity,
-        onResponse: (response) => resolve(response as Uint8Array),
-        onFailure: (status) => reject(errorFromStatus(status)),
-      }
-      exchange = new UnaryExchange(this, routeOf(service, method), bytes, caller.headers, outcome)
-      exchange.start()
-    })
+    const { promise: responded, resolve, reject } = Promise.withResolvers<Uint8Array>()
+    const outcome: OutcomeListener = {
+      wholeBytesMax: Infinity,
+      onResponse: (response) => resolve(response as Uint8Array),
+      onFailure: (status) => reject(errorFromStatus(status)),
+    }
+    const exchange = new UnaryExchange(this, routeOf(service, method), bytes, caller.headers, outcome)
     try {
+      exchange.start()
       return this.#decode(method, await untilAborted(caller.signal, responded))
     } finally {
-      exchange?.cancel()
+      exchange.cancel()
     }
   }
 

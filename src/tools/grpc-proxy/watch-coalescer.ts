@@ -77,8 +77,7 @@ export class WatchCoalescer implements WatchLaneOwner {
   add(watcher: ProxyWatcher, isBehind = false): void {
     const { headers } = watcher.stream
     const name = `${isBehind ? 'b' : 'a'}${headers.hasleader ?? ''}${headers.token === undefined ? '' : `=${headers.token}`}`
-    let lane = this.#lanes.get(name)
-    if (lane === undefined) this.#lanes.set(name, (lane = new WatchLane(this, name, headers)))
+    const lane = this.#lanes.getOrInsertComputed(name, () => new WatchLane(this, name, headers))
     this.#move(watcher, lane.feedFor(watcher))
   }
 

@@ -34,10 +34,7 @@ export const nameSources = (): void => {
 /** Returns a function that maps a position in a bundled file to `file:line` in the sources. It caches the tables. */
 export const sourceFinder = (): ((file: string, line: number, column: number) => string | undefined) => {
   const tables = new Map<string, PositionTable | undefined>()
-  return (file, line, column) => {
-    if (!tables.has(file)) tables.set(file, openTable(file))
-    return tables.get(file)?.find(line, column)
-  }
+  return (file, line, column) => tables.getOrInsertComputed(file, openTable)?.find(line, column)
 }
 
 /** Returns the first line of a stack trace, in V8's format. */

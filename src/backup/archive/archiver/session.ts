@@ -107,8 +107,7 @@ export class ArchiverSession {
   /** Aborts the pause between two listings of leases. */
   #leasePause = new AbortController()
   /** Settles when the log has started or the session has ended. */
-  readonly #begun: Promise<void>
-  #onBegun: () => void = () => undefined
+  readonly #begun = Promise.withResolvers<void>()
 
   constructor(options: SessionOptions) {
     this.#options = options
@@ -116,7 +115,6 @@ export class ArchiverSession {
     this.#lastMs = options.clock.monotonicMs()
     // Each call in flight adds a listener to the signal, so turn off Node.js's warning about too many listeners.
     setMaxListeners(0, this.#ended.signal)
-    this.#begun = new Promise((resolve) => (this.#onBegun = resolve))
   }
 
   /**
@@ -145,7 +143,7 @@ export class ArchiverSession {
     }
     this.#ended.abort()
     this.#leasePause.abort()
-    this.#onBegun()
+    this.#begun.resolve()
   }
 
   /**
@@ -208,7 +206,7 @@ export class ArchiverSession {
       if (response.created) {
         await log.begin({ timeline, cluster, after: revisions.complete })
         onPosition(position)
-        this.#onBegun()
+        this.#begun.resolve()
       } else if (response.events.length > 0) await this.#take(bytes, response)
     }
     throw new Error('the server ended the watch')
@@ -242,7 +240,7 @@ export class ArchiverSession {
 
   async #askHead(): Promise<void> {
     const { clock, log } = this.#options
-    await this.#begun
+    await this.#begun.promise
     // Write the first record early. Its wait would add to the last session's, and make a quick restart look like a pause.
     let seenMs = -Infinity
     for (;;) {
@@ -310,7 +308,7 @@ export class ArchiverSession {
 
   async #listLeases(): Promise<void> {
     const { member, clock, leases, leaseIntervalMs } = this.#options
-    await this.#begun
+    await this.#begun.promise
     const call = { timeoutMs: CALL_TIMEOUT_MS, signal: this.#ended.signal }
     let dueMs = -Infinity
     while (!this.#ended.signal.aborted) {

@@ -68,8 +68,7 @@ export const run: Subcommand = {
     const writer = randomId()
     const store = await openArchiveToWrite(flags, writer, logger)
     const keyFile = flags.text(ENCRYPTION_KEYS_FLAG.name)
-    let onRefused: (message: string) => void = () => undefined
-    const refusal = new Promise<string>((resolve) => (onRefused = resolve))
+    const { promise: refusal, resolve: onRefused } = Promise.withResolvers<string>()
     const isSettled = keyFile !== '' || flags.isOn('allow-unencrypted')
     const archiver = new Archiver({
       store,

@@ -49,9 +49,7 @@ class Newest<T> {
 
   add(revision: number, item: T): void {
     if (revision < this.#floor) return
-    const items = this.#items.get(revision) ?? []
-    items.push(item)
-    this.#items.set(revision, items)
+    this.#items.getOrInsert(revision, []).push(item)
     if (this.#items.size > 2 * this.#count) this.#trim()
   }
 

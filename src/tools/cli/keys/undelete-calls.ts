@@ -94,8 +94,7 @@ export class RetryingCalls {
     const ask = async (): Promise<boolean> =>
       (await this.#client.call(LeaseService, LeaseService.methods.leaseTimeToLive, request)).ttl >= 0
     if (this.#aliveLeases.size >= LEASES_MAX) this.#aliveLeases.clear()
-    if (!this.#aliveLeases.has(id)) this.#aliveLeases.set(id, this.#patiently(ask))
-    return this.#aliveLeases.get(id)!
+    return this.#aliveLeases.getOrInsertComputed(id, () => this.#patiently(ask))
   }
 
   /** Writes a key unless it exists. If its lease has just ended, `dropsLease` writes it without one. */

@@ -40,8 +40,7 @@ export class OwnerKeyResolver {
 
   /** Learns the kinds that exist below `root`, from the first key of each directory. */
   explore(root: Key): Promise<void> {
-    if (!this.#explored.has(root)) this.#explored.set(root, this.#explore(root))
-    return this.#explored.get(root)!
+    return this.#explored.getOrInsertComputed(root, () => this.#explore(root))
   }
 
   /**

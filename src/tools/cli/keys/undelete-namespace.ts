@@ -148,8 +148,7 @@ export class NamespaceObjectSelector {
 
   async #deletionsIn(root: Key): Promise<DeletionRange | undefined> {
     if (this.#span !== 'last') return this.#span
-    if (!this.#lastDeletions.has(root)) this.#lastDeletions.set(root, this.#lastDeletion(bytesOfKey(this.#keyIn(root))))
-    return this.#lastDeletions.get(root)
+    return this.#lastDeletions.getOrInsertComputed(root, () => this.#lastDeletion(bytesOfKey(this.#keyIn(root))))
   }
 
   /** Returns the revisions of the namespace's last deletion, even if that is unfinished or the name is in use again. */

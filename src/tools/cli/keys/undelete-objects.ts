@@ -232,8 +232,7 @@ export class ObjectWriter {
     if (planned !== undefined && (planned.isRestored || planned === leader))
       return Promise.resolve({ uid: planned.version.uid, isDeleting: false })
     if (this.#lookups.size >= LOOKUPS_MAX) this.#lookups.clear()
-    if (!this.#lookups.has(key)) this.#lookups.set(key, this.#read(key))
-    return this.#lookups.get(key)!
+    return this.#lookups.getOrInsertComputed(key, () => this.#read(key))
   }
 
   async #read(key: Key): Promise<Present | undefined> {

@@ -102,9 +102,7 @@ export async function snapshotSource(
     if (typeof when === 'number' && when > 0 && change.revision > when) return
     if (++count > CHANGES_MAX)
       throw new CommandFailed(`the snapshot has more than ${CHANGES_MAX} changes of these keys; use longer prefixes`)
-    const earlier = changes.get(change.key)
-    if (earlier === undefined) changes.set(change.key, [change])
-    else earlier.push(change)
+    changes.getOrInsert(change.key, []).push(change)
   })
   if (typeof when === 'number' && when > 0 && (when > revision || when < compactRevision))
     throw new CommandFailed(`the snapshot has only the revisions from ${Math.max(1, compactRevision)} to ${revision}`)

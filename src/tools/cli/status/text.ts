@@ -159,7 +159,7 @@ const stopTexts = (members: readonly MemberState[]): string[] => {
     const { canStop, canStopReason = '' } = member
     if (canStop === undefined || member.health === 'down' || member.health === 'new') continue
     const verdict = canStopReason === '' ? canStop : `${canStop}, ${canStopReason}`
-    names.set(verdict, [...(names.get(verdict) ?? []), titleOf(member)])
+    names.getOrInsert(verdict, []).push(titleOf(member))
   }
   return [...names].map(([verdict, titles]) => `${titles.join(', ')}: ${verdict}`)
 }

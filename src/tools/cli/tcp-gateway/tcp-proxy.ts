@@ -162,13 +162,11 @@ export class TcpProxy {
       endpoint.isActive = true
       this.#options.logger.info('activated', { address: endpoint.address })
     }
-    const probe =
-      this.#probes.get(endpoint) ??
+    return this.#probes.getOrInsertComputed(endpoint, () =>
       this.#dial(endpoint)
         .then(activate)
-        .finally(() => this.#probes.delete(endpoint))
-    this.#probes.set(endpoint, probe)
-    return probe
+        .finally(() => this.#probes.delete(endpoint)),
+    )
   }
 }
 
