@@ -2,6 +2,8 @@
 // program that a test writes, imports it.
 
 export default {
+  // Otherwise an entry below that has become needless is only a hint.
+  treatConfigHintsAsErrors: true,
   entry: [
     // Entry points of the bundle.
     'src/{main,member-main,index,connect}.ts',

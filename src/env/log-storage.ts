@@ -25,7 +25,7 @@ export interface LogConfState {
 }
 
 /** A position in the log up to which the state machine was saved. */
-export interface SnapshotPoint {
+interface SnapshotPoint {
   readonly index: Index
   readonly term: Term
   readonly confState: LogConfState

@@ -16,6 +16,6 @@ export {
 } from './sockets.ts'
 export { systemCas } from './system-cas.ts'
 export { type Warn, readCaBundle, readCertAndKey } from './tls-files.ts'
-export { type TlsInput, tlsInput } from './tls-input.ts'
+export { tlsInput } from './tls-input.ts'
 export { certificateValidityProblem } from './validity.ts'
 export { TrustedCas, certificatesIn, forbiddenHost } from './verify.ts'

@@ -8,7 +8,7 @@ export {
   NOT_STARTED,
 } from './invoker.ts'
 export type { LongRequest } from './decoded-requests.ts'
-export { type LargeRequest, LargeRequestLimiter, UPLOAD_MS } from './large-requests.ts'
+export { LargeRequestLimiter, UPLOAD_MS } from './large-requests.ts'
 export type { LargeResponseReceiver } from './large-response.ts'
 export { CANCELED, CallFailed, type LocalCallOptions } from './local-call.ts'
 export { LocalChannel, type MethodDescriptor } from './local-channel.ts'

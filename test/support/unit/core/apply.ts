@@ -324,7 +324,7 @@ export function plain({ response, status }: ApplyOutcome): Plain {
   return response === undefined ? {} : plainResponse(response)
 }
 
-export function plainResponse(response: object): Plain {
+function plainResponse(response: object): Plain {
   const revision = 'header' in response ? (response.header as { revision: number } | undefined)?.revision : undefined
   if (response instanceof etcdserverpb.PutResponse) {
     return { revision, ...(response.prevKv !== undefined && { prevKv: kvText(response.prevKv) }) }
