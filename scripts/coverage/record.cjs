@@ -22,7 +22,8 @@ const WRITE_TIMEOUT_MS = 30000
 /** Marks NODE_DISABLE_COMPILE_CACHE as set here, and not by a test. */
 const OURS = 'coverage'
 /** Programs that start no test. A nested coverage command needs its processes for itself. */
-const TOOLS = /[\\/](node_modules[\\/](typescript|eslint|prettier|knip|\.bin)|scripts[\\/](types|bundle|coverage)\.mjs)/
+const TOOLS =
+  /[\\/](node_modules[\\/](typescript|oxlint|oxfmt|prettier|knip|\.bin)|scripts[\\/](types|bundle|coverage)\.mjs)/
 const PROGRAM = /[\\/](bin[\\/]quorate|bundle[\\/]main)\.js$/
 
 const program = process.argv[1] || ''

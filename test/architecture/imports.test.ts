@@ -2,7 +2,7 @@
 // between files or between the subdirectories of a module.
 //
 // Runs: quick, computing
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import t from 'tap'
 import { slashed } from '#support/host/platform.ts'
@@ -222,15 +222,8 @@ t.test('the subdirectories of a module do not import each other in a cycle', asy
   t.equal(cycleIn(directoryGraph(imports.flat()))?.join(' -> '), undefined)
 })
 
-t.test('the rules name the existing modules, and so does the linter', async (t) => {
+t.test('the rules name the existing modules', async (t) => {
   t.same(Object.keys(MAY_IMPORT).sort(), [...new Set(product.map((file) => moduleOf(belowRoot(file))))].sort())
-  const linter = readFileSync(join(root, '../eslint.config.mjs'), 'utf8')
-  const named = [...linter.matchAll(/'(src\/\w[\w/.-]*?)(?:\/\*\*)?'/g)].map((match) => match[1]!)
-  t.ok(named.length > 3, 'the linter names directories')
-  t.same(
-    named.filter((path) => !existsSync(join(root, '..', path))),
-    [],
-  )
 })
 
 t.test('detects forbidden imports and cycles', async (t) => {
