@@ -178,6 +178,7 @@ export class Peer implements LaneOwner, RoutesOwner {
   check(nowMs: number, pausedMs: number): void {
     this.#control.check(nowMs, pausedMs)
     this.#append.check(nowMs, pausedMs)
+    this.queries.check(nowMs, pausedMs)
     this.#routes.check(nowMs)
     if (this.#isResting || nowMs - this.#probedMs < UNHEALTHY_LOG_INTERVAL_MS) return
     this.#probedMs = nowMs

@@ -1,11 +1,14 @@
-import { type AddressInfo, createServer } from 'node:net'
+import { type AddressInfo, Socket, type TcpNetConnectOpts, createServer } from 'node:net'
 import t from 'tap'
 import { Client, Metadata, credentials } from '@grpc/grpc-js'
 import { until } from '#support/base.ts'
 import { PeerUnavailable, type UnaryCall, unaryMethod } from '../../env/index.ts'
 import { quoratepeer } from '../../proto/index.ts'
+import { systemSockets } from '../sockets.ts'
+import { PeerContext } from './context.ts'
 import { PEER_LIMITS } from './limits.ts'
-import { guardedQueries } from './queries.ts'
+import { createPeerNetwork } from './network.ts'
+import { QueryLane, guardedQueries } from './queries.ts'
 import { OLDER_RELEASE_TEXT, OLDEST_PEER_RELEASE } from './release.ts'
 import { CLUSTER, type TestMember, connected, join, startMember } from '#support/net/peer.ts'
 import { FAR_MS, HandClock } from '#support/env.ts'
@@ -13,6 +16,7 @@ import { rejects } from '#support/match.ts'
 
 const { QueryService } = quoratepeer
 const { version, leaseRenew } = QueryService.methods
+const DROPPED_URL = 'http://127.0.0.2:2380'
 
 /** Responds to `version` at once, and to `leaseRenew` on demand. */
 const asked = async (t: { teardown(run: () => unknown): void }, clock?: HandClock) => {
@@ -94,6 +98,87 @@ t.test('after an unanswered query the next one dials again, and pending ones con
     message: 'no answer in time',
   })
   t.equal((await ask(c, b)).server, '3.7.0', 'at the next address')
+})
+
+/** Starts a member whose dials to `DROPPED_URL` get no response, as behind a firewall. They never leave the process. */
+async function behindFirewall(t: Parameters<typeof asked>[0]) {
+  const clock = new HandClock({ turns: 'process' })
+  const dropped: Socket[] = []
+  const connect: typeof systemSockets.connect = (target) => {
+    if ((target as TcpNetConnectOpts).host === '127.0.0.1') return systemSockets.connect(target)
+    dropped.push(new Socket())
+    return dropped.at(-1)!
+  }
+  let context!: PeerContext
+  const member = await startMember(3, {
+    clock,
+    sockets: { ...systemSockets, connect },
+    create: (options) => {
+      context = new PeerContext(options)
+      return createPeerNetwork(options)
+    },
+  })
+  t.teardown(() => member.close())
+  /** Returns queries that only the test reroutes and checks. */
+  const laneTo = (to: TestMember, url: string) => {
+    const lane = new QueryLane(context, to.id, () => [{ url, isDetour: false }])
+    t.teardown(() => lane.stop())
+    const renew = (timeoutMs = FAR_MS) =>
+      lane.query(QueryService.name, leaseRenew, new quoratepeer.LeaseRenewRequest(), timeoutMs)
+    return { lane, renew }
+  }
+  return { clock, member, dropped, laneTo }
+}
+
+t.test('a change of route fails the queries that wait for a connection, and no others', async (t) => {
+  const { b, hanging } = await asked(t)
+  const { clock, dropped, laneTo } = await behindFirewall(t)
+  const { lane, renew } = laneTo(b, DROPPED_URL)
+  const retired = rejects(t, renew(), { name: 'PeerUnavailable', message: 'the route has changed' })
+  const late = rejects(t, renew(10), { message: 'no answer in time' })
+  await until(() => dropped.length === 1)
+  clock.tick(10)
+  await late
+  const current = rejects(t, renew(), { name: 'PeerUnavailable', message: 'the route has changed' })
+  await until(() => dropped.length === 2)
+  t.notOk(dropped[0]!.destroyed, 'the timeout of one query leaves the dial to the others')
+  lane.reroute()
+  t.ok(dropped.every(({ destroyed }) => destroyed))
+  clock.tick(FAR_MS)
+  await Promise.all([retired, current])
+
+  const working = laneTo(b, b.url)
+  const sent = working.renew()
+  await until(() => hanging.length === 1)
+  working.lane.reroute()
+  working.lane.check(clock.monotonicMs() + FAR_MS, 0)
+  hanging[0]!.respond(new quoratepeer.LeaseRenewResponse())
+  await sent
+})
+
+t.test('a dial gets the dial timeout, without the stalls of this process', async (t) => {
+  const { b } = await asked(t)
+  const { clock, dropped, laneTo } = await behindFirewall(t)
+  const { lane, renew } = laneTo(b, DROPPED_URL)
+  const beganMs = clock.monotonicMs()
+  const failed = rejects(t, renew(), { name: 'PeerUnavailable', message: 'dial: i/o timeout' })
+  await until(() => dropped.length === 1)
+  lane.check(beganMs + 5000, 5000)
+  lane.check(beganMs + 7000, 0)
+  t.notOk(dropped[0]!.destroyed)
+  lane.check(beganMs + 7001, 0)
+  clock.tick(FAR_MS)
+  await failed
+})
+
+t.test('after a dial that timed out, the next query takes the next URL', async (t) => {
+  const { b } = await asked(t)
+  const { clock, member } = await behindFirewall(t)
+  member.network.setPeers([{ id: b.id, urls: [DROPPED_URL, b.url] }], [])
+  const failed = rejects(t, renew(member, b, 2400), { message: 'dial: i/o timeout' })
+  await clock.advance(2400)
+  await failed
+  t.equal((await ask(member, b)).server, '3.7.0')
 })
 
 t.test('limits pending queries', async (t) => {

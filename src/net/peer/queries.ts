@@ -109,6 +109,8 @@ export class QueryLane {
   readonly #routes: () => readonly Route[]
   readonly #metadata: readonly PreparedField[]
   #connection: QueryConnection | undefined
+  /** Connections that may not be established yet, also retired ones, with the time at which their dial began. */
+  readonly #dials = new Map<DialedChannel, number>()
   #routePos = 0
   readonly #waiting = new Set<() => void>()
   #isStopped = false
@@ -183,9 +185,27 @@ export class QueryLane {
     })
   }
 
-  /** Makes the next query dial again, because the routes have changed. */
+  /**
+   * Makes the next query dial again, because the routes have changed. Queries that still wait for their connection
+   * fail: on a route that drops dials they would wait until their timeout, and a renewal would lose its lease. Those
+   * that were sent go on, since the member may have acted on them.
+   */
   reroute(): void {
     if (this.#connection !== undefined) this.#hangUp(this.#connection)
+    for (const channel of this.#dials.keys()) if (isDialing(channel)) abort(channel, 'the route has changed')
+  }
+
+  /**
+   * Fails the queries of a dial that nobody accepts in time; called periodically. No route changes if the lanes work at
+   * another URL of the member. `pausedMs`, a stall of this process, is not held against the dial.
+   */
+  check(nowMs: number, pausedMs: number): void {
+    for (const [channel, beganMs] of this.#dials) {
+      if (!isDialing(channel)) this.#dials.delete(channel)
+      else if (channel.isConnected || nowMs - beganMs - pausedMs <= this.#context.options.dialTimeoutMs)
+        this.#dials.set(channel, beganMs + pausedMs)
+      else abort(channel, 'dial: i/o timeout')
+    }
   }
 
   /** Fails all pending queries. Idempotent. */
@@ -204,16 +224,28 @@ export class QueryLane {
     if (route === undefined) throw new Error('no address')
     const metadata = [...this.#metadata, new PreparedField(HISTORY, this.#context.options.historyClaim?.() ?? '', true)]
     this.#connection = new QueryConnection(this.#context.dial(route, PEER_LIMITS.frameBytes, metadata))
+    this.#dials.set(this.#connection.channel, this.#context.nowMs())
     return this.#connection
   }
 
-  /** Makes the next query dial the next address; pending ones finish on their connection. */
+  /**
+   * Makes the next query dial the next address. Pending ones finish on their connection, even if it is still being
+   * dialled: otherwise queries that time out one after the other would never let a slow dial finish.
+   */
   #hangUp(connection: QueryConnection): void {
     if (this.#connection !== connection) return
     this.#routePos++
     connection.retire()
     this.#connection = undefined
   }
+}
+
+const isDialing = (channel: DialedChannel): boolean => channel.connection === undefined && !channel.isSpent
+
+/** Closes a channel, and fails its calls with UNAVAILABLE. */
+function abort(channel: DialedChannel, reason: string): void {
+  channel.cut()
+  channel.onLost(reason)
 }
 
 /** A connection for queries to one address. After `retire`, it closes when its last query has ended. */
