@@ -13,6 +13,8 @@ const ID = leaseId(1n)
 const TTL_SECONDS = 5
 /** Time in which a lane gives up a dial and takes a callback: the dial timeout, a pause and a check. */
 const DETOUR_MS = 2500
+/** Time for the news of an election, a dial, a query, its confirmation and the response, at 2 ms for each message. */
+const FORWARD_MS = 25
 
 /** Starts three members, and grants the lease. Resolves with the leader first. */
 async function cluster(stage: Stage, ...flags: string[]): Promise<Three> {
@@ -54,4 +56,23 @@ const behindFirewall =
 await playAll({
   'a renewal that dials together with the lanes follows their detour': behindFirewall(100),
   'a renewal that dials just before a detour follows it': behindFirewall(1800),
+
+  'a renewal that waits for an election takes only the round trips to the new leader': async (stage) => {
+    const [deaf, ...followers] = await cluster(stage)
+    const { world } = stage
+    // With these delays, the follower's query is still on its way when the term starts.
+    world.network.delayMs = { min: 2, max: 2 }
+    markLinks(
+      world,
+      world.network.cut,
+      followers.map((from) => [from, deaf]),
+    )
+    const renewals = Promise.all(followers.map((to) => renew(stage, to)))
+    await stage.until('an election', () => followers.some(({ ledTerm }) => ledTerm > deaf.ledTerm), 1)
+    const electedMs = world.timeline.nowMs
+    for (const { ttl, atMs } of await renewals) {
+      assert.equal(ttl, TTL_SECONDS)
+      assert(atMs - electedMs < FORWARD_MS, `renewed ${Math.round(atMs - electedMs)} ms after the election`)
+    }
+  },
 })

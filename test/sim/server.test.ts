@@ -155,7 +155,7 @@ const AIMED: readonly [FixedScenario, readonly string[], number?][] = [
   ]),
 ]
 
-const seeds = seedsToRun(DRAWN, [1_943_785_568])
+const seeds = seedsToRun(DRAWN, [1_943_785_568, 1_457_319_575])
 const sweep = new Sweep()
 const traces = []
 for (const [i, seed] of seeds.entries()) {

@@ -171,7 +171,8 @@ export class Cluster implements MemberClusterApi {
       etcdMembers,
       onDiffers,
     })
-    const leaderCalls = (this.leaderCalls = new LeaderCalls({ self, leadership, network, clock, timeoutMs }))
+    const term = (): Term => driver.node.term
+    const leaderCalls = (this.leaderCalls = new LeaderCalls({ self, leadership, network, clock, timeoutMs, term }))
     const changes = (this.#changes = new MemberChanges({
       beforeRemoval: (id) => this.#transfer.beforeRemoval(id),
       self,
@@ -407,7 +408,7 @@ export class Cluster implements MemberClusterApi {
    */
   onTermStart(term: Term): void {
     this.#config.onTermStart(term)
-    this.leaderCalls.onLeader()
+    this.leaderCalls.onTermStart(term)
   }
 
   /** Called at this leader's first commit. Checks the cluster version. */

@@ -1,22 +1,24 @@
 // Calls that only the leader can answer, forwarded by any member until a leader answers or the request times out (etcd
 // server/etcdserver/v3_server.go).
+//
+// A new leader refuses calls until it has applied the first entry of its term. So a call asks when the leader becomes
+// known, and again when this member applies that entry. A repeatable call then takes whichever answer comes first.
+// Rejected: only the earlier attempt, which may be stuck on a replaced route, and only the later one, which discards an
+// answer that is on its way.
 
-import { type MemberId, NO_MEMBER } from '../../base/index.ts'
-import {
-  type Clock,
-  Code,
-  type PeerNetwork,
-  PeerUnavailable,
-  type QueryMethod,
-  type Status,
-  type Timer,
-} from '../../env/index.ts'
+import { type MemberId, NO_MEMBER, type Term } from '../../base/index.ts'
+import { type Clock, Code, type PeerNetwork, PeerUnavailable, type QueryMethod, type Status } from '../../env/index.ts'
 import { errors, type quoratepeer } from '../../proto/index.ts'
 import type { LeaderTracker } from '../consensus/leadership.ts'
 import { readQueryStatus } from './query-status.ts'
 
 /** Pause between two attempts, and between two checks for a leader. */
 const PAUSE_MS = 50
+/**
+ * First pause after an election or the start of a term; it doubles up to `PAUSE_MS`. This member may apply the first
+ * entry just before the leader does, and nothing would end a whole pause after that refusal.
+ */
+const FIRST_PAUSE_MS = 10
 
 export interface RefusedClusterCall {
   readonly kind: 'refused'
@@ -45,7 +47,7 @@ export function decodeLeaderResult<T>(
 export interface LeaderQuery<Req, Res, T> {
   readonly method: QueryMethod<Req, Res>
   readonly request: Req
-  /** Whether a new leader may be asked while the old one has not answered. */
+  /** Whether the query may be sent again while an earlier attempt has no answer. */
   readonly isRepeatable?: boolean
   /** Response to assume if the leader does not implement the method. By default, the query is repeated. */
   readonly ifUnknown?: Res
@@ -61,13 +63,19 @@ export interface LeaderCallsOptions {
   readonly network: Pick<PeerNetwork<never>, 'query'>
   readonly clock: Clock
   readonly timeoutMs: number
+  term(): Term
 }
+
+/** Resolves with undefined if the call must be repeated. */
+type Attempt<T> = Promise<LeaderResult<T> | undefined>
 
 /** Forwards calls to the leader, with retries. It does not limit their number; the callers must. */
 export class LeaderCalls {
   readonly #options: LeaderCallsOptions
   /** Functions that `onLeader` calls. Each ends a pause between attempts, or the wait for a repeatable attempt. */
   readonly #wakers = new Set<() => void>()
+  /** Number of calls of `onLeader`. */
+  #wakes = 0
   #closed = false
 
   constructor(options: LeaderCallsOptions) {
@@ -82,30 +90,42 @@ export class LeaderCalls {
 
   /** Called when a leader was elected. Wakes the waiting calls, so that they ask it at once. */
   onLeader(): void {
+    this.#wakes++
     for (const wake of [...this.#wakers]) wake()
+  }
+
+  /** Called when the first entry of `term` is applied. Past terms wake no call, or catching up would flood the leader. */
+  onTermStart(term: Term): void {
+    if (term === this.#options.term()) this.onLeader()
   }
 
   /** Forwards `query` to the leader. Rejects only when `local` or `read` does. */
   async ask<Req, Res, T>(query: LeaderQuery<Req, Res, T>): Promise<LeaderResult<T>> {
     const { clock, leadership, timeoutMs } = this.#options
     const deadlineMs = clock.monotonicMs() + timeoutMs
-    for (;;) {
+    let earlier: Attempt<T> | undefined
+    for (let pauseMs = PAUSE_MS; ;) {
       if (this.#closed) return refusedWith(errors.stopped)
       const leftMs = deadlineMs - clock.monotonicMs()
       if (leftMs <= 0) return refusedWith(this.#lateStatus())
       const asked = leadership.leader
+      const wakes = this.#wakes
       const attempt = this.#try(query, leftMs)
-      const answer = await (query.isRepeatable === true ? this.#untilNewLeader(attempt) : attempt)
+      let answer = await (query.isRepeatable === true ? this.#untilWoken(attempt, earlier) : attempt)
       if (answer !== undefined) return answer
-      const pauseMs = Math.min(PAUSE_MS, Math.max(0, deadlineMs - clock.monotonicMs()))
-      if (leadership.leader === asked && !this.#closed) await this.#pause(pauseMs)
+      // Invariant: an attempt that was overtaken counts only while its member leads. A deposed leader's deadlines are
+      // void (leader-calls.test.ts).
+      if (this.#wakes !== wakes) earlier = attempt.then((late) => (leadership.leader === asked ? late : undefined))
+      else answer = await this.#pause(Math.min(pauseMs, Math.max(0, deadlineMs - clock.monotonicMs())), earlier)
+      if (answer !== undefined) return answer
+      pauseMs = this.#wakes === wakes ? Math.min(2 * pauseMs, PAUSE_MS) : FIRST_PAUSE_MS
     }
   }
 
   async #try<Req, Res, T>(
     { method, request, ifUnknown, local, read }: LeaderQuery<Req, Res, T>,
     leftMs: number,
-  ): Promise<LeaderResult<T> | undefined> {
+  ): Attempt<T> {
     const { self, leadership, network } = this.#options
     const asked = leadership.leader
     if (asked === NO_MEMBER) return undefined
@@ -122,20 +142,23 @@ export class LeaderCalls {
     return this.#options.leadership.leader === NO_MEMBER ? errors.noLeader : errors.timeout
   }
 
-  async #pause(ms: number): Promise<void> {
-    let timer: Timer | undefined
-    await this.#untilNewLeader(new Promise<void>((resolve) => (timer = this.#options.clock.after(ms, resolve))))
-    timer?.cancel()
+  async #pause<T>(ms: number, earlier: Attempt<T> | undefined): Attempt<T> {
+    const { promise, resolve } = Promise.withResolvers<undefined>()
+    const timer = this.#options.clock.after(ms, () => resolve(undefined))
+    const answer = await this.#untilWoken(promise, earlier)
+    timer.cancel()
+    return answer
   }
 
-  /** Settles like `wait`, or resolves with undefined when a leader is elected before. */
-  #untilNewLeader<T>(wait: Promise<T>): Promise<T | undefined> {
+  /** Settles like `wait`, unless `earlier` brings an answer first, or `onLeader` ends the wait without one. */
+  #untilWoken<T>(wait: Attempt<T>, earlier: Attempt<T> | undefined): Attempt<T> {
     return new Promise((resolve, reject) => {
-      const wake = (): void => {
+      const wake = (answer?: LeaderResult<T>): void => {
         this.#wakers.delete(wake)
-        resolve(undefined)
+        resolve(answer)
       }
       this.#wakers.add(wake)
+      earlier?.then((answer) => answer && wake(answer), reject)
       wait.finally(() => this.#wakers.delete(wake)).then(resolve, reject)
     })
   }

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { type LeaseId, type MemberId, NO_MEMBER, type Term, index } from '../../base/index.ts'
+import { type LeaseId, type MemberId, NO_MEMBER, NO_TERM, type Term, index } from '../../base/index.ts'
 import { ANONYMOUS, type Caller, Code, PeerUnavailable, type Status, noMetrics } from '../../env/index.ts'
 import { Lessor } from '../../core/lease/index.ts'
 import { RowBuffer } from '../../core/apply/index.ts'
@@ -30,7 +30,7 @@ const setup = (checkpoints = false) => {
   lessor.grant(id(1n), 10, 0, rows)
   const network = new FakeQueries()
   const leadership = { leader: SELF }
-  const leaderCalls = new LeaderCalls({ self: SELF, leadership, network, clock, timeoutMs: 7000 })
+  const leaderCalls = new LeaderCalls({ self: SELF, leadership, network, clock, timeoutMs: 7000, term: () => NO_TERM })
   const ids = [1n, 1n | (1n << 63n), 77n]
   const host = {
     permissions: { beginCheck: () => undefined, beginKeyCheck: () => undefined },
