@@ -67,6 +67,7 @@ export {
   SnapshotLost,
   appliedIndexOf,
   catchUpStore,
+  currentStoreOf,
   logStartMax,
   openNewestStore,
   completeStore,

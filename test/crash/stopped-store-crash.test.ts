@@ -41,7 +41,7 @@ async function stoppedMember(crashAt: number) {
   await store.close()
   await backend.close()
   options.crashAt = fs.operations + crashAt
-  return { member: { ...parts, memberDir: '/member', keys: [], lockWaitMs: 0 }, hash, open, random: options.random }
+  return { member: { ...parts, dataDir: '', keys: [], lockWaitMs: 0 }, hash, open, random: options.random }
 }
 
 t.test('after a crash the state is the same, and a second run frees the space', async (t) => {

@@ -2,7 +2,7 @@
 // stores are only read, never converted, because the release that wrote them must still be able to open them.
 
 import { NO_INDEX } from '../../base/index.ts'
-import { type Backend, type Clock, type FileSystem, type RowSource, silentLogger } from '../../env/index.ts'
+import { type Clock, type RowSource, silentLogger } from '../../env/index.ts'
 import {
   type DatabaseWrite,
   type WrittenEtcdDatabase,
@@ -13,20 +13,8 @@ import {
   writeDatabaseForEtcd,
   receivedPointOf,
 } from '../../member/index.ts'
-import { hintOf } from '../../core/mvcc/index.ts'
-import {
-  databaseIn,
-  hasWal,
-  isEncrypted,
-  levelDirectories,
-  memberDirIn,
-  openDiskStore,
-  planPlainFile,
-  readWal,
-  snapDirIn,
-  storeMismatch,
-  salvageLogIdentity,
-} from '../../storage/index.ts'
+import { planPlainFile, readWal } from '../../storage/index.ts'
+import { type StoppedMember, openStopped } from './stopped-member.ts'
 
 export interface DatabaseExportParts extends Pick<DatabaseWrite, 'fs' | 'freeBytes'> {
   readonly clock: Clock
@@ -43,33 +31,10 @@ export async function exportEtcdDatabaseIn(
   walDir: string,
 ): Promise<WrittenEtcdDatabase> {
   const { fs, clock, freeBytes } = parts
-  const [memberDir, snapDir] = [memberDirIn(dataDir), snapDirIn(memberDirIn(dataDir))]
-  if (await isEncrypted(fs, memberDir)) {
-    throw new Error(
-      `${memberDir} is encrypted, so etcd cannot take it over: replace the member, or restore a snapshot of it`,
-    )
-  }
-  const open = (path: string): Promise<Backend> =>
-    openDiskStore(path, { fs, clock, logger: silentLogger, hintOf, keepsFormat: true })
-  const directories = await levelDirectories(fs, memberDir, open).list()
-  if (directories.length === 0) throw new Error(`${memberDir}: no store of quorate`)
-  if (!(await hasWal(fs, walDir))) throw new Error(`${walDir}: no log`)
-  const stores: Backend[] = []
-  try {
-    for (const directory of directories) stores.push(await open(`${memberDir}/${directory}`))
-    const { identity } = await salvageLogIdentity(fs, walDir, snapDir)
-    for (const directory of directories) {
-      const mismatch = identity && (await storeMismatch(fs, `${memberDir}/${directory}`, walDir, identity))
-      if (mismatch !== undefined) throw mismatch
-    }
-    // Fail if a running etcd holds the lock of its database: it would go on writing to the replaced file.
-    if (await fs.exists(databaseIn(snapDir))) await (await fs.lock(databaseIn(snapDir))).release()
-    const rows = await stateForLog(fs, stores, walDir, snapDir)
-    if (rows === undefined) throw new Error(`${memberDir}: the store is empty`)
-    return await writeDatabaseForEtcd({ fs, freeBytes, planFile: planPlainFile }, snapDir, rows)
-  } finally {
-    for (const store of stores) await store.close()
-  }
+  await using member = await openStopped(dataDir, { fs, clock, walDir, access: 'export' })
+  const rows = await stateForLog(member)
+  if (rows === undefined) throw new Error(`${member.memberDir}: the store is empty`)
+  return await writeDatabaseForEtcd({ fs, freeBytes, planFile: planPlainFile }, member.snapDir, rows)
 }
 
 /**
@@ -77,16 +42,10 @@ export async function exportEtcdDatabaseIn(
  * replays the log only from there.
  * @throws SnapshotLost
  */
-async function stateForLog(
-  fs: FileSystem,
-  stores: readonly Backend[],
-  walDir: string,
-  snapDir: string,
-): Promise<RowSource | undefined> {
-  const newest = stores.reduce((a, b) => (appliedIndexOf(b) > appliedIndexOf(a) ? b : a))
-  const applied = appliedIndexOf(newest)
+async function stateForLog({ fs, stores, current, walDir, snapDir }: StoppedMember): Promise<RowSource | undefined> {
+  const applied = current === undefined ? NO_INDEX : appliedIndexOf(current)
   const { snapshot } = await readWal(fs, walDir, snapDir, { logger: silentLogger })
-  if (snapshot === undefined || snapshot.index <= applied) return applied === NO_INDEX ? undefined : newest
+  if (snapshot === undefined || snapshot.index <= applied) return applied === NO_INDEX ? undefined : current
   // The member was killed while it installed the snapshot of a leader.
   const received = stores.find((store) => isSamePoint(snapshot, receivedPointOf(store)))
   if (received === undefined) throw new SnapshotLost(applied, snapshot.index)

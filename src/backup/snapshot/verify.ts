@@ -2,34 +2,13 @@
 
 import { crc32c } from '@node-rs/crc32'
 import { hexId, errorText } from '../../base/index.ts'
-import type { Backend, Clock, FileSystem, Logger, StoreDirectory } from '../../env/index.ts'
-import { Keyring, type SecretKey, sealedFileSystem } from '../../storage/encryption/index.ts'
-import { noMetrics, silentLogger } from '../../env/index.ts'
+import { type Clock, type FileSystem, type StoreDirectory, noMetrics, silentLogger } from '../../env/index.ts'
 import { type LoadOptions, loadState } from '../../member/index.ts'
-import { hintOf } from '../../core/mvcc/index.ts'
-import {
-  EtcdDatabase,
-  databaseIn,
-  isSegment,
-  levelDirectories,
-  listSnapFiles,
-  memberDirIn,
-  openDiskStore,
-  readSnapFile,
-  readWal,
-  snapDirIn,
-  storeMismatch,
-  walDirIn,
-  withSource,
-} from '../../storage/index.ts'
+import { EtcdDatabase, isSegment, listSnapFiles, readSnapFile, readWal, withSource } from '../../storage/index.ts'
+import { type LogIdentity, type MemberFiles, type StoppedOptions, openStopped } from './stopped-member.ts'
 
-export interface VerifyOptions {
-  readonly fs: FileSystem
-  readonly clock: Clock
-  readonly logger: Logger
+export interface VerifyOptions extends Pick<StoppedOptions, 'fs' | 'clock' | 'logger' | 'walDir' | 'keys'> {
   readonly dataDir: string
-  readonly walDir: string | undefined
-  readonly keys?: readonly SecretKey[]
 }
 
 /** Result for one part of a data directory or an archive: its contents or its problem. */
@@ -64,8 +43,7 @@ export const dirsWithNewestLog = (dirs: readonly VerifiedDir[]): readonly string
 interface LogRange {
   readonly first: number
   readonly last: number
-  /** Returns an error if the store in this directory does not belong to the log. */
-  readonly mismatchWith: (store: string) => Promise<Error | undefined>
+  readonly identity: LogIdentity
 }
 
 /**
@@ -75,28 +53,27 @@ interface LogRange {
  * @throws KeyRefused: without its key, a directory must not count as a corrupt one
  */
 export const verifyDataDir = async (options: VerifyOptions): Promise<readonly VerifyFinding[]> => {
-  const keyring = await Keyring.read(options.fs, memberDirIn(options.dataDir), options.keys ?? [])
-  if (keyring === undefined) return verifyParts(options)
+  await using member = await openStopped(options.dataDir, { ...options, access: 'verify' })
+  const findings = await verifyParts(member)
+  const { keyring } = member
+  if (keyring === undefined) return findings
   const facts = { keys: keyring.keyIds.join(' '), converted: keyring.isConverted ? 'yes' : 'not yet' }
-  const findings = await verifyParts({ ...options, fs: sealedFileSystem(options.fs, keyring) })
   return [...findings, { part: 'encryption', facts, problem: undefined }]
 }
 
-const verifyParts = async (options: VerifyOptions): Promise<readonly VerifyFinding[]> => {
-  const { fs, dataDir } = options
-  const memberDir = memberDirIn(dataDir)
-  const walDir = options.walDir ?? walDirIn(memberDir)
+const verifyParts = async (member: MemberFiles): Promise<readonly VerifyFinding[]> => {
+  const { fs, memberDir, snapDir, databasePath } = member
   const findings: VerifyFinding[] = []
   let log: LogRange | undefined
   findings.push(
     await runVerifyCheck('log', async () => {
-      const read = await readLog(options, walDir, snapDirIn(memberDir))
+      const read = await readLog(member)
       log = read.range
       return read.facts
     }),
   )
-  for (const { name } of await listSnapFiles(fs, snapDirIn(memberDir))) {
-    const path = `${snapDirIn(memberDir)}/${name}`
+  for (const { name } of await listSnapFiles(fs, snapDir)) {
+    const path = `${snapDir}/${name}`
     findings.push(
       await runVerifyCheck(`snap/${name}`, async () => {
         const { index, term } = await readSnapFile(fs, path)
@@ -104,12 +81,11 @@ const verifyParts = async (options: VerifyOptions): Promise<readonly VerifyFindi
       }),
     )
   }
-  const directories = levelDirectories(fs, memberDir, (path) => openStore(options, path))
-  const stores = await directories.list()
   const states: VerifyFinding[] = []
-  for (const directory of stores) states.push(await runVerifyCheck(directory, () => readStore(options, directory, log)))
-  const path = databaseIn(snapDirIn(memberDir))
-  if (await fs.exists(path)) states.push(await runVerifyCheck('snap/db', () => readDatabase(fs, path, log)))
+  for (const directory of await member.listStores())
+    states.push(await runVerifyCheck(directory, () => readStore(member, directory, log)))
+  if (await fs.exists(databasePath))
+    states.push(await runVerifyCheck('snap/db', () => readDatabase(fs, databasePath, log)))
   if (states.length === 0) {
     findings.push({ part: 'store', facts: {}, problem: `${memberDir}: neither a store nor a database` })
   }
@@ -142,34 +118,28 @@ export const runVerifyCheck = async (
 }
 
 const readLog = async (
-  { fs }: VerifyOptions,
-  walDir: string,
-  snapDir: string,
+  member: MemberFiles,
 ): Promise<{ readonly range: LogRange; readonly facts: VerifyFinding['facts'] }> => {
-  const segments = (await fs.list(walDir)).filter(isSegment)
-  if (segments.length === 0) throw new Error(`${walDir}: no log`)
-  const lock = await fs.lock(`${walDir}/${segments.at(-1)!}`)
-  try {
-    // Leave a broken snapshot file in place; it has its own finding.
-    const reading: FileSystem = { ...fs, rename: async () => undefined }
-    const { snapshot, entries, hardState, ...identity } = await readWal(reading, walDir, snapDir, {
-      logger: silentLogger,
-    })
-    const first = snapshot?.index ?? 0
-    const last = entries.at(-1)?.index ?? first
-    const facts = {
-      segments: segments.length,
-      snapshot: first,
-      last,
-      commit: hardState.commit,
-      term: hardState.term,
-      lastTerm: entries.at(-1)?.term ?? snapshot?.term ?? 0,
-      cluster: hexId(identity.clusterId),
-    }
-    return { range: { first, last, mismatchWith: (store) => storeMismatch(fs, store, walDir, identity) }, facts }
-  } finally {
-    await lock.release()
+  const { fs, walDir, snapDir } = member
+  await using lock = await member.lockLog()
+  if (lock === undefined) throw new Error(`${walDir}: no log`)
+  // Leave a broken snapshot file in place; it has its own finding.
+  const reading: FileSystem = { ...fs, rename: async () => undefined }
+  const { snapshot, entries, hardState, ...identity } = await readWal(reading, walDir, snapDir, {
+    logger: silentLogger,
+  })
+  const first = snapshot?.index ?? 0
+  const last = entries.at(-1)?.index ?? first
+  const facts = {
+    segments: (await fs.list(walDir)).filter(isSegment).length,
+    snapshot: first,
+    last,
+    commit: hardState.commit,
+    term: hardState.term,
+    lastTerm: entries.at(-1)?.term ?? snapshot?.term ?? 0,
+    cluster: hexId(identity.clusterId),
   }
+  return { range: { first, last, identity }, facts }
 }
 
 /** Throws if the state is ahead of the log, which means that one of them was replaced without the other. */
@@ -177,9 +147,6 @@ const checkApplied = (applied: number, log: LogRange | undefined): void => {
   if (log !== undefined && applied > log.last)
     throw new Error(`holds everything up to index ${applied}, but the log ends at ${log.last}`)
 }
-
-const openStore = ({ fs, clock, logger }: VerifyOptions, path: string): Promise<Backend> =>
-  openDiskStore(path, { fs, clock, logger, hintOf, keepsFormat: true })
 
 /** Options for loading a state in an offline tool: no log lines, no metrics, and no commits of background work. */
 export const offlineLoadOptions = (
@@ -201,33 +168,25 @@ export const offlineLoadOptions = (
 })
 
 const readStore = async (
-  options: VerifyOptions,
+  member: MemberFiles,
   directory: StoreDirectory,
   log: LogRange | undefined,
 ): Promise<VerifyFinding['facts']> => {
-  const { clock, dataDir } = options
-  const path = `${memberDirIn(dataDir)}/${directory}`
-  const mismatch = await log?.mismatchWith(path)
-  if (mismatch !== undefined) throw mismatch
-  const backend = await openStore(options, path)
-  try {
-    let failure: Error | undefined
-    const loading = offlineLoadOptions(clock, 1, (error) => (failure = error))
-    const { store, applied, membership } = await loadState(backend, loading)
-    try {
-      const outcome = await store.hashKv(0)
-      if (failure !== undefined) throw failure
-      if (outcome.kind !== 'ok') throw new Error(`no hash: ${outcome.kind}`)
-      checkApplied(applied.index, log)
-      const { hash, compactRevision } = outcome
-      const facts = { index: applied.index, revision: store.revision, compactRevision, keys: store.indexedKeys }
-      return { ...facts, members: membership.size, hashKv: hash }
-    } finally {
-      await store.close()
-    }
-  } finally {
-    await backend.close()
-  }
+  await member.checkOrigin(directory, log?.identity)
+  await using opened = new AsyncDisposableStack()
+  const backend = await member.openStore(directory)
+  opened.defer(() => backend.close())
+  let failure: Error | undefined
+  const loading = offlineLoadOptions(member.clock, 1, (error) => (failure = error))
+  const { store, applied, membership } = await loadState(backend, loading)
+  opened.defer(() => store.close())
+  const outcome = await store.hashKv(0)
+  if (failure !== undefined) throw failure
+  if (outcome.kind !== 'ok') throw new Error(`no hash: ${outcome.kind}`)
+  checkApplied(applied.index, log)
+  const { hash, compactRevision } = outcome
+  const facts = { index: applied.index, revision: store.revision, compactRevision, keys: store.indexedKeys }
+  return { ...facts, members: membership.size, hashKv: hash }
 }
 
 const readDatabase = (fs: FileSystem, path: string, log: LogRange | undefined): Promise<VerifyFinding['facts']> =>

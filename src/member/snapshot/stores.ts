@@ -57,6 +57,14 @@ export const appliedIndexOf = (backend: Backend): Index =>
 export const receivedPointOf = (backend: Pick<Backend, 'get'>): AppliedPoint | undefined =>
   readAppliedPoint((key) => backend.get('meta', CONSISTENT_INDEX.equals(key) ? RECEIVED_INDEX : key))
 
+/**
+ * Chooses the member's store: the one with the highest index. `stores` are in the order of `STORE_DIRECTORIES`. Two tie
+ * only if neither has an applied index. The first is then a new store and wins, since the second is an incomplete one.
+ */
+export function currentStoreOf<Store>(stores: readonly Store[], indexOf: (store: Store) => number): Store | undefined {
+  return stores.toSorted((a, b) => indexOf(b) - indexOf(a))[0]
+}
+
 export const otherDirectory = (directory: StoreDirectory): StoreDirectory =>
   directory === 'store' ? 'store.next' : 'store'
 
@@ -72,10 +80,7 @@ export async function openNewestStore(
   logReaches: LogHasEntriesAfter = async () => false,
 ): Promise<OpenStore> {
   const stores = await openAll(directories, logger, logReaches)
-  // Two stores tie only if neither has an applied index. The first is then a new store, and the second an incomplete
-  // one.
-  let newest = stores[0]!
-  for (const store of stores) if (appliedIndexOf(store.backend) > appliedIndexOf(newest.backend)) newest = store
+  const newest = currentStoreOf(stores, ({ backend }) => appliedIndexOf(backend))!
   for (const store of stores) {
     if (store === newest) continue
     if (receivedPointOf(store.backend) === undefined) await discardStore(directories, store)

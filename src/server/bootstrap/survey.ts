@@ -14,7 +14,7 @@ import {
   StoreFileCorrupt,
   type StoreDirectory,
 } from '../../env/index.ts'
-import { receivedPointOf } from '../../member/index.ts'
+import { currentStoreOf, receivedPointOf } from '../../member/index.ts'
 import {
   type DatabaseSurvey,
   type EtcdDirectory,
@@ -210,10 +210,9 @@ interface Stores {
   readonly maySeal: boolean
 }
 
-/** Finds the member's store: the one with the highest applied index (member/snapshot/stores.ts). */
 async function surveyStores({ surveyStore }: Pick<SurveyParts, 'surveyStore'>): Promise<Stores> {
-  let state: StoreState = { kind: 'empty' }
-  let applied: AppliedPoint | undefined
+  const found: { readonly state: StoreState; readonly applied: AppliedPoint }[] = []
+  let corruption: Error | undefined
   let received: AppliedPoint | undefined
   let maySeal = false
   for (const slot of STORE_DIRECTORIES) {
@@ -224,18 +223,20 @@ async function surveyStores({ surveyStore }: Pick<SurveyParts, 'surveyStore'>): 
     if (store === undefined) continue
     maySeal ||= store instanceof Error || store.isSealed
     if (store instanceof Error) {
-      if (state.kind === 'empty') state = { kind: 'corrupt', error: store }
+      corruption ??= store
       continue
     }
     const point = readAppliedPoint(store.meta)
     if (point === undefined) received ??= receivedPointOf({ get: (_, key) => store.meta(key) })
-    else if (point.index > (applied?.index ?? 0)) {
+    else if (point.index > NO_INDEX) {
       const { needsUpgrade, isSealed, rowTotals } = store
-      state = { kind: 'found', directory: slot, index: point.index, needsUpgrade, isSealed, rowTotals }
-      applied = point
+      const state = { kind: 'found', directory: slot, index: point.index, needsUpgrade, isSealed, rowTotals } as const
+      found.push({ state, applied: point })
     }
   }
-  return { state, applied, received, maySeal }
+  const current = currentStoreOf(found, ({ applied }) => applied.index)
+  const state = current?.state ?? (corruption ? { kind: 'corrupt', error: corruption } : { kind: 'empty' })
+  return { state, applied: current?.applied, received, maySeal }
 }
 
 async function hasPlainStore(fs: FileSystem, memberDir: string): Promise<boolean> {

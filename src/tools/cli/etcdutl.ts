@@ -3,7 +3,7 @@
 import { dirname, resolve } from 'node:path'
 import {
   type KvHash,
-  type StoppedMember,
+  type StoppedStoreOptions,
   defragmentStoppedMember,
   hashStoppedMember,
   snapshotHash,
@@ -127,14 +127,14 @@ const MIGRATE: Subcommand = {
 async function withMember<T>(
   flags: FlagValues,
   memberDir: string,
-  work: (member: StoppedMember) => Promise<T>,
+  work: (member: StoppedStoreOptions) => Promise<T>,
 ): Promise<T> {
   const [fs, keys] = [nodeFileSystem(), await encryptionKeysFromFlags(flags)]
   const lockWaitMs = flags.durationMs('timeout') || Infinity
   return interruptible(async (signal) => {
     const release = stayAwake()
     try {
-      return await work({ fs, clock: systemClock, memberDir, keys, lockWaitMs, signal })
+      return await work({ fs, clock: systemClock, dataDir: dirname(memberDir), keys, lockWaitMs, signal })
     } finally {
       release()
       for (const name of STORE_DIRECTORIES)

@@ -9,38 +9,32 @@
 // Memory holds the key index and the end of the log, as in a member, and one value file.
 
 import { randomBytes } from 'node:crypto'
-import { type AppliedPoint, readAppliedPoint } from '../../../core/apply/index.ts'
 import { BcryptHasher, type PasswordHasher } from '../../../core/auth/index.ts'
-import { type Index, type Key, NO_INDEX, NO_TERM, keyOf } from '../../../base/index.ts'
-import { Keyring, type SecretKey, sealedFileSystem } from '../../../storage/encryption/index.ts'
+import { type Index, type Key, NO_INDEX, keyOf } from '../../../base/index.ts'
+import type { SecretKey } from '../../../storage/encryption/index.ts'
 import {
   type Backend,
   type Clock,
   type DatabaseBucket,
   type FileSystem,
   type RecoveredLog,
-  STORE_DIRECTORIES,
   replaceFile,
 } from '../../../env/index.ts'
 import { asCompletedStore, databaseBuckets, receivedPointOf } from '../../../member/index.ts'
-import { readMainRevision, hintOf, scanRevisions } from '../../../core/mvcc/index.ts'
+import { readMainRevision, scanRevisions } from '../../../core/mvcc/index.ts'
 import { encodeTombstone, keyOfKeyValue, type raftpb } from '../../../proto/index.ts'
 import {
   type LeafRow,
-  LevelLogMissing,
-  SalvagedStore,
-  openLevelCopy,
+  type SalvagedStore,
   encodeRevisionKey,
-  isSegment,
-  memberDirIn,
   planSnapshotFile,
   salvageLog,
-  snapDirIn,
-  storeMismatch,
   visitEntries,
 } from '../../../storage/index.ts'
 import { asSnapshotStream, outputSnapshot } from '../save.ts'
+import { type MemberFiles, type StoppedMember, openStopped } from '../stopped-member.ts'
 import { type AuthLosses, closeAuth, closeBeforeReplay, needsClosing } from './closed-auth.ts'
+import { NO_POINT, continues, pointOf } from './readable-store.ts'
 import { type SalvageReplayResult, replay } from './replay.ts'
 import { loggedOperationsOf } from './requests.ts'
 import { type Corruption, SalvagedRows } from './salvaged-rows.ts'
@@ -90,92 +84,47 @@ interface State {
 const BCRYPT_COST = 10
 const PASSWORD_BYTES = 16
 const NO_LOSSES = { isUnknown: false, lacksUsers: false, lacksEntries: false }
-const NO_POINT: AppliedPoint = { index: NO_INDEX, term: NO_TERM }
 const ANY_KEY = 'any key may be missing or have an older value, and deleted keys may be back'
 
 /** @throws KeyRefused, OriginMismatch, FileLocked while the member runs, Error if nothing is readable */
 export async function salvageDataDir(options: SalvageOptions): Promise<SalvageResult> {
-  const { dataDir, walDir, keys } = options
-  const memberDir = memberDirIn(dataDir)
-  const keyring = await Keyring.read(options.fs, memberDir, keys)
-  const fs = keyring === undefined ? options.fs : sealedFileSystem(options.fs, keyring)
-  const segment = (await fs.list(walDir)).findLast(isSegment)
-  const lock = segment === undefined ? undefined : await fs.lock(`${walDir}/${segment}`)
-  const stores: SalvagedStore[] = []
-  try {
-    const { log } = await salvageLog(fs, walDir, snapDirIn(memberDir), Infinity as Index)
-    for (const directory of STORE_DIRECTORIES.map((name) => `${memberDir}/${name}`)) {
-      const mismatch = log && (await storeMismatch(fs, directory, walDir, log))
-      if (mismatch !== undefined) throw mismatch
-      if (await fs.exists(directory)) stores.push(await openStore({ ...options, fs }, directory))
-    }
-    const { state, replayed } = await bestState({ ...options, fs }, stores)
-    const counts = await listLosses(state, replayed, options.onFinding)
-    const { appliedIndex, unapplied } = replayed
-    const losses = { ...state.losses, appliedIndex, lacksEntries: state.losses.lacksEntries || unapplied.length > 0 }
-    const isClosed = await needsClosing(state.rows, losses, { fs, walDir })
-    const password = randomBytes(PASSWORD_BYTES).toString('hex')
-    if (isClosed) await closeAuth(state.rows, await (options.hasher ?? new BcryptHasher(BCRYPT_COST)).hash(password))
-    const buckets = databaseBuckets(state.rows).map((bucket) =>
-      bucket.name === 'key' ? withoutLost(state.rows, replayed) : bucket,
-    )
-    const { sizeBytes } = await outputSnapshot(
-      options.fs,
-      options.path,
-      asSnapshotStream(await planSnapshotFile(buckets)),
-    )
-    const doubts = [...state.doubts, ...replayed.doubts]
-    if (isClosed) {
-      // The password is not printed, since the findings are kept and passed on.
-      const file = `${options.path}.password`
-      await replaceFile(options.fs, file, Buffer.from(`${password}\n`))
-      doubts.push(`the cluster may have had users, so authentication is on; the new password of root is in ${file}`)
-    }
-    return { revision: replayed.store.revision, sizeBytes, ...counts, doubts }
-  } finally {
-    for (const store of stores) await store.close()
-    await lock?.release()
+  await using member = await openStopped(options.dataDir, { ...options, access: 'salvage' })
+  const { state, replayed } = await bestState(member)
+  const counts = await listLosses(state, replayed, options.onFinding)
+  const { appliedIndex, unapplied } = replayed
+  const losses = { ...state.losses, appliedIndex, lacksEntries: state.losses.lacksEntries || unapplied.length > 0 }
+  const isClosed = await needsClosing(state.rows, losses, member)
+  const password = randomBytes(PASSWORD_BYTES).toString('hex')
+  if (isClosed) await closeAuth(state.rows, await (options.hasher ?? new BcryptHasher(BCRYPT_COST)).hash(password))
+  const buckets = databaseBuckets(state.rows).map((bucket) =>
+    bucket.name === 'key' ? withoutLost(state.rows, replayed) : bucket,
+  )
+  const { sizeBytes } = await outputSnapshot(
+    options.fs,
+    options.path,
+    asSnapshotStream(await planSnapshotFile(buckets)),
+  )
+  const doubts = [...state.doubts, ...replayed.doubts]
+  if (isClosed) {
+    // The password is not printed, since the findings are kept and passed on.
+    const file = `${options.path}.password`
+    await replaceFile(options.fs, file, Buffer.from(`${password}\n`))
+    doubts.push(`the cluster may have had users, so authentication is on; the new password of root is in ${file}`)
   }
-}
-
-/**
- * Opens a store for salvage. If LevelDB's log is missing, its table files hold an older state. That state is used only
- * if the Raft log continues it; otherwise the value files alone recover more.
- */
-async function openStore(options: SalvageOptions, directory: string): Promise<SalvagedStore> {
-  const { fs, clock, dataDir, walDir, openCatalogue } = options
-  const store = await SalvagedStore.open(directory, { fs, clock, hintOf, openCatalogue })
-  if (!(store.others instanceof LevelLogMissing)) return store
-  const tables = await SalvagedStore.open(directory, { fs, clock, hintOf, openCatalogue: openLevelCopy })
-  let isContinued = false
-  try {
-    if (tables.others instanceof Error) return store
-    const point = pointOf(tables.others)
-    const { log } = await salvageLog(fs, walDir, snapDirIn(memberDirIn(dataDir)), point.index)
-    isContinued = log !== undefined && continues(log, point)
-    return isContinued ? tables : store
-  } finally {
-    await (isContinued ? store : tables).close()
-  }
+  return { revision: replayed.store.revision, sizeBytes, ...counts, doubts }
 }
 
 async function bestState(
-  options: SalvageOptions,
-  stores: readonly SalvagedStore[],
+  member: StoppedMember<SalvagedStore>,
 ): Promise<{ state: State; replayed: SalvageReplayResult }> {
-  const { fs, clock, dataDir, walDir } = options
+  const { fs, clock, memberDir, walDir, snapDir, current: store } = member
   const withReplay = async (state: State) => ({ state, replayed: await replay(state.rows, state.log, clock) })
-  const snapDir = snapDirIn(memberDirIn(dataDir))
-  // Prefer the store with the highest index, even one just received from the leader: its state is committed too. A
-  // store whose LevelDB is unreadable has no index, and ranks only above an empty one.
-  const rankOf = ({ others }: SalvagedStore): number => (others instanceof Error ? 0.5 : pointOf(others).index)
-  const store = [...stores].sort((a, b) => rankOf(b) - rankOf(a))[0]
-  const state = store && (await readStore(options, store))
+  const state = store && (await readStore(member, store))
   if (state?.doubts.length === 0 && state.corruptions.every(({ kind }) => kind === 'repaired')) return withReplay(state)
   const { log, corruption } = await salvageLog(fs, walDir, snapDir, NO_INDEX)
   const applied = store === undefined || store.others instanceof Error ? NO_INDEX : pointOf(store.others).index
   if (log !== undefined && corruption === undefined && continues(log, NO_POINT) && log.entries.length >= applied) {
-    const where = `${dataDir}/member: the store, from the whole log`
+    const where = `${memberDir}: the store, from the whole log`
     const hardState = { ...log.hardState, commit: Math.max(log.hardState.commit, applied) as Index }
     const whole = await withReplay({
       rows: new SalvagedRows(),
@@ -191,7 +140,7 @@ async function bestState(
     const doubt = `the log in ${walDir} ends before the store: if the member has another --wal-dir, repeat with that`
     return withReplay({ ...state, doubts: [...state.doubts, doubt] })
   }
-  if (state === undefined) throw new Error(`${dataDir}/member: no store of quorate`)
+  if (state === undefined) throw new Error(`${memberDir}: no store of quorate`)
   return withReplay(state)
 }
 
@@ -201,7 +150,7 @@ async function lastRevisionIn(rows: SalvagedRows): Promise<number> {
   return last
 }
 
-async function readStore({ fs, dataDir, walDir }: SalvageOptions, store: SalvagedStore): Promise<State> {
+async function readStore({ fs, walDir, snapDir }: MemberFiles, store: SalvagedStore): Promise<State> {
   const { others } = store
   const rows = new SalvagedRows()
   const corruptions = await rows.takeRevisions(store.rows(), (visit) =>
@@ -219,7 +168,7 @@ async function readStore({ fs, dataDir, walDir }: SalvageOptions, store: Salvage
   const damaged = new Set(store.lostRows.values())
   const isUnknown = await closeBeforeReplay(rows, damaged)
   const point = pointOf(others)
-  const { log, corruption } = await salvageLog(fs, walDir, snapDirIn(memberDirIn(dataDir)), point.index)
+  const { log, corruption } = await salvageLog(fs, walDir, snapDir, point.index)
   const isContinued = log !== undefined && continues(log, point)
   const lacksEntries = corruption !== undefined || !isContinued
   if (lacksEntries) {
@@ -236,16 +185,6 @@ const doubtsOfLostRows = ({ lostRows }: SalvagedStore): string[] =>
     const effect = bucket === 'lease' ? 'the keys of that lease do not expire' : 'check users and roles'
     return `${message}: a corrupt row is left out; ${effect}, and the last writes may be missing`
   })
-
-const pointOf = (store: Backend): AppliedPoint =>
-  readAppliedPoint((key) => store.get('meta', key)) ?? receivedPointOf(store) ?? NO_POINT
-
-/** Tells whether the log has the entry at `point`, or begins right after it. */
-function continues({ snapshot, entries }: RecoveredLog<raftpb.Entry>, point: AppliedPoint): boolean {
-  const start = snapshot ?? NO_POINT
-  const there = point.index === start.index ? start : entries[point.index - start.index - 1]
-  return there?.index === point.index && (there.term === point.term || point.term === NO_TERM)
-}
 
 async function listLosses(
   { rows, corruptions }: State,
