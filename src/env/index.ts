@@ -1,5 +1,6 @@
 export * from './backend.ts'
 export * from './busy-poll.ts'
+export * from './call-audit.ts'
 export * from './call-gate.ts'
 export * from './caller.ts'
 export * from './clock.ts'

@@ -58,7 +58,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   'telemetry/metrics': [...basics, 'member'],
   'telemetry/tracing': [...basics, 'member', 'client'],
   'telemetry/request-log': [...basics, 'member', 'host'],
-  'telemetry/audit': [...basics, 'core/mvcc', 'api/invoker', 'member', 'host'],
+  'telemetry/audit': [...basics, 'core/mvcc', 'member', 'host'],
   'telemetry/activity': [...basics, 'core/mvcc'],
   client: [...basics, 'trust'],
   s3: ['base', 'env', 'files', 'host', 'trust', 'net', 'client'],

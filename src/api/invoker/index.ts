@@ -1,3 +1,4 @@
+export { AuditedInvoker } from './audited-invoker.ts'
 export { type Endpoint, type StreamEndpoint, type UnaryEndpoint, isUnary } from './endpoint.ts'
 export {
   Invoker,

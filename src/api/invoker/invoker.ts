@@ -8,6 +8,7 @@
 
 import {
   ANONYMOUS,
+  type AuditedCall,
   type ResponseWatcher,
   type ServerCall,
   type CallGate,
@@ -41,7 +42,7 @@ import { DecodedRequests } from './decoded-requests.ts'
 export const NOT_STARTED = -1
 
 /** The invoker's state for one call. It is stored in the adapter's call object, to save an allocation. */
-interface Invoked extends MeasuredCall {
+interface Invoked extends MeasuredCall, AuditedCall {
   /**
    * Time at which the service was called, on the clock's monotonic scale; `NOT_STARTED` at first. Set by the invoker.
    */
@@ -52,8 +53,6 @@ interface Invoked extends MeasuredCall {
   identity: Caller
   /** Bytes of the call's messages, for the `LoadRecorder`. Set by the invoker; 0 at first. */
   sizeBytes: number
-  /** The audit log's state for this call, if auditing is on. */
-  trail?: unknown
   /** Ends the call because its deadline has passed. */
   onDeadline(): void
 }
@@ -294,7 +293,7 @@ export class Invoker {
 
   /** Reports a call that its adapter refused for its headers or its encoding. */
   refused(_endpoint: Endpoint, _call: ServerCall, _status: Status): void {
-    // Metrics leave these calls out, as etcd's do. The audit log overrides this.
+    // Metrics leave these calls out, as etcd's do. `AuditedInvoker` overrides this.
   }
 
   #record({ info, method }: Endpoint, call: Invoked, failed: boolean): void {

@@ -2,7 +2,7 @@
 
 import { messageOf, quoratepb } from '../../proto/index.ts'
 import { CallSamples, activityReporter } from '../../telemetry/activity/index.ts'
-import { Invoker, LocalChannel } from '../../api/invoker/index.ts'
+import { AuditedInvoker, Invoker, LocalChannel } from '../../api/invoker/index.ts'
 import { parsePeerUrls } from '../config/index.ts'
 import {
   type ServerCall,
@@ -69,7 +69,7 @@ export function createInvoker(context: StartContext, wiring: MemberWiring): Invo
   const edge = createEdge(env)
   // The Lock and Election services call the basic ones through this inner invoker, which skips the client metrics.
   const innerOptions = { gate: openGate(), requests: log, identify, identifyLater, services: basic, clock, edge }
-  const inner = audit?.invoker(innerOptions, 'services') ?? new Invoker(innerOptions)
+  const inner = audit ? new AuditedInvoker(innerOptions, audit.calls('services')) : new Invoker(innerOptions)
   const channel = new LocalChannel(inner, clock)
   const samples = resources.use(new CallSamples(clock, env.random))
   const inspect = createInspect(env, member, samples, limits)
@@ -93,7 +93,7 @@ export function createInvoker(context: StartContext, wiring: MemberWiring): Invo
     clock,
     edge,
   }
-  return audit?.invoker(options, 'clients') ?? new Invoker(options)
+  return audit ? new AuditedInvoker(options, audit.calls('clients')) : new Invoker(options)
 }
 
 function createInspect(

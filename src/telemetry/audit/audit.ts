@@ -1,15 +1,14 @@
 // The audit log of one member:
 //
-//   calls (audited-invoker.ts) -------------+
+//   calls (call-lines.ts) ------------------+
 //                                           +--> recorder.ts --> line-queue.ts --> file-sink.ts or socket-sink.ts
 //   applied entries (change-attributor.ts) -+
 
 import { invariant } from '../../base/index.ts'
-import type { Invoker, InvokerOptions } from '../../api/invoker/index.ts'
-import type { Clock, Random } from '../../env/index.ts'
+import type { CallAuditSink, Clock, Random } from '../../env/index.ts'
 import type { RotationOptions } from '../../host/index.ts'
 import type { MemberObserver } from '../../member/index.ts'
-import { AuditedInvoker, type CallSource } from './audited-invoker.ts'
+import { CallLines, type CallSource } from './call-lines.ts'
 import { ChangeAttributor, type ChangeAttributorParts } from './change-attributor.ts'
 import { FileSink } from './file-sink.ts'
 import { LineQueue, type QueueEnvironment, type AuditSink } from './line-queue.ts'
@@ -56,9 +55,10 @@ export class Audit {
     return this.#attributor
   }
 
-  invoker(options: InvokerOptions, callers: CallSource): Invoker {
+  /** Returns the sink for the calls of one invoker. */
+  calls(callers: CallSource): CallAuditSink {
     invariant(this.#attributor !== undefined, 'the member exists before its services')
-    return new AuditedInvoker(options, callers, this.#recorder, this.#attributor)
+    return new CallLines(callers, this.#recorder, this.#attributor)
   }
 
   close(): Promise<void> {

@@ -1,23 +1,14 @@
-// An `Invoker` that writes exactly one audit line for each call. It is a subclass, so that a server without an audit
-// log runs none of this code.
+// Writes exactly one audit line for each call that an invoker reports.
 //
 // A unary call is logged when its service responds, even if the client has left, because a write still takes effect. A
 // call that never reached its service, or that only reads, may get no response, so it is logged when it ends.
 
 import { EMPTY_BYTES, NO_LEASE } from '../../base/index.ts'
 import {
-  type Endpoint,
-  type AdapterStreamCall,
-  type AdapterUnaryCall,
-  Invoker,
-  type InvokerOptions,
-  type StreamEndpoint,
-  type UnaryEndpoint,
-} from '../../api/invoker/index.ts'
-import {
+  type AuditedCall,
+  type CallAuditSink,
   type ServerCall,
   type Caller,
-  Code,
   type Method,
   type MethodInfo,
   type Service,
@@ -46,70 +37,6 @@ interface PendingAuditCall extends AuditedRequest, ProposingCall {
 
 const HEALTH = healthpb.HealthService.name
 
-export class AuditedInvoker extends Invoker {
-  readonly #lines: CallLines
-  readonly #identify: InvokerOptions['identify']
-
-  constructor(options: InvokerOptions, callers: CallSource, recorder: AuditRecorder, attributor: ChangeAttributor) {
-    const lines = new CallLines(callers, recorder, attributor)
-    super({ ...options, services: options.services.map((service) => lines.wrap(service)) })
-    this.#lines = lines
-    this.#identify = options.identify
-  }
-
-  override invoke(endpoint: UnaryEndpoint, request: unknown, sizeBytes: number, call: AdapterUnaryCall): void {
-    const { info, watch } = endpoint
-    if (request instanceof etcdserverpb.PutRequest && request.lease === NO_LEASE && watch !== undefined) {
-      // The request of a plain put is not retained, since pending requests lengthen garbage collections. If the call
-      // fails, the request is decoded again.
-      call.trail = newTrail('write', undefined, true)
-    } else if (info.service !== HEALTH) {
-      call.trail = newTrail(auditKindOf(info, request), request, false)
-    }
-    super.invoke(endpoint, request, sizeBytes, call)
-  }
-
-  override answered(
-    endpoint: UnaryEndpoint,
-    call: AdapterUnaryCall,
-    response: unknown,
-    status: Status | undefined,
-  ): void {
-    super.answered(endpoint, call, response, status)
-    this.#finish(call, response, status)
-  }
-
-  override ended(endpoint: UnaryEndpoint, call: AdapterUnaryCall, status: Status): void {
-    super.ended(endpoint, call, status)
-    if (status.code === Code.ok) return
-    const trail = trailOf(call)
-    if (trail === undefined || trail.head === EMPTY_BYTES) {
-      call.trail = undefined
-      this.refused(endpoint, call, status, trail?.isPlainPut === true ? call.decodeRequest() : trail?.request)
-    } else if (trail.kind === 'read' || trail.kind === 'status') this.#finish(call, undefined, status)
-  }
-
-  override closed(endpoint: StreamEndpoint, call: AdapterStreamCall, status: Status): void {
-    super.closed(endpoint, call, status)
-    if (call.trail instanceof AuditedStream) call.trail.onClosed(status)
-    else this.refused(endpoint, call, status)
-  }
-
-  override refused({ info, isPublic }: Endpoint, call: ServerCall, status: Status, request?: unknown): void {
-    if (info.service === HEALTH) return
-    const caller = isPublic ? undefined : this.#identify?.(call)
-    this.#lines.record(this.#lines.ask(info, request, call, caller), auditOutcomeOf(status), undefined)
-  }
-
-  #finish(call: AdapterUnaryCall, response: unknown, status: Status | undefined): void {
-    const trail = trailOf(call)
-    if (trail === undefined) return
-    call.trail = undefined
-    if (status !== undefined && trail.isPlainPut === true) trail.request = call.decodeRequest()
-    this.#lines.record(trail, auditOutcomeOf(status), response)
-  }
-}
-
 const newTrail = (kind: AuditKind, request: unknown, isPlainPut: boolean): PendingAuditCall => ({
   kind,
   head: EMPTY_BYTES,
@@ -121,10 +48,10 @@ const newTrail = (kind: AuditKind, request: unknown, isPlainPut: boolean): Pendi
   changes: undefined,
 })
 
-const trailOf = (call: AdapterUnaryCall): PendingAuditCall | undefined => call.trail as PendingAuditCall | undefined
+const trailOf = (call: AuditedCall): PendingAuditCall | undefined => call.trail as PendingAuditCall | undefined
 
 /** Wraps the services to capture each call's caller, and passes finished calls to the recorder. */
-class CallLines {
+export class CallLines implements CallAuditSink {
   readonly #callers: CallSource
   readonly #recorder: AuditRecorder
   readonly #attributor: ChangeAttributor
@@ -141,7 +68,48 @@ class CallLines {
     return { name, methods: name === HEALTH ? methods : methods.map((method) => this.#wrap(name, method)) }
   }
 
-  ask(info: MethodInfo, request: unknown, call: ServerCall, caller: Caller | undefined): AuditedRequest {
+  onInvoked(info: MethodInfo, request: unknown, call: AuditedCall, canDecodeAgain: boolean): void {
+    if (request instanceof etcdserverpb.PutRequest && request.lease === NO_LEASE && canDecodeAgain) {
+      // The request of a plain put is not retained, since pending requests lengthen garbage collections. If the call
+      // fails, the request is decoded again.
+      call.trail = newTrail('write', undefined, true)
+    } else if (info.service !== HEALTH) {
+      call.trail = newTrail(auditKindOf(info, request), request, false)
+    }
+  }
+
+  onAnswered(call: AuditedCall, response: unknown, status: Status | undefined): void {
+    const trail = trailOf(call)
+    if (trail === undefined) return
+    call.trail = undefined
+    if (status !== undefined && trail.isPlainPut === true) trail.request = call.decodeRequest()
+    this.#record(trail, auditOutcomeOf(status), response)
+  }
+
+  onFailed(call: AuditedCall, status: Status): boolean {
+    const trail = trailOf(call)
+    if (trail === undefined || trail.head === EMPTY_BYTES) return false
+    if (trail.kind === 'read' || trail.kind === 'status') this.onAnswered(call, undefined, status)
+    return true
+  }
+
+  onClosed({ trail }: AuditedCall, status: Status): boolean {
+    if (!(trail instanceof AuditedStream)) return false
+    trail.onClosed(status)
+    return true
+  }
+
+  takeRequest(call: AuditedCall): unknown {
+    const trail = trailOf(call)
+    call.trail = undefined
+    return trail?.isPlainPut === true ? call.decodeRequest() : trail?.request
+  }
+
+  onRefused(info: MethodInfo, request: unknown, call: ServerCall, caller: Caller | undefined, status: Status): void {
+    if (info.service !== HEALTH) this.#record(this.#ask(info, request, call, caller), auditOutcomeOf(status), undefined)
+  }
+
+  #ask(info: MethodInfo, request: unknown, call: ServerCall, caller: Caller | undefined): AuditedRequest {
     const kind = auditKindOf(info, request)
     return {
       kind,
@@ -152,7 +120,7 @@ class CallLines {
     }
   }
 
-  readonly record = (
+  readonly #record = (
     asked: AuditedRequest & Partial<ProposingCall>,
     outcome: AuditOutcome,
     response: unknown,
@@ -168,13 +136,13 @@ class CallLines {
     this.#recorder.record(asked, outcome, response, responseRevision(response) || this.#attributor.revision, changes)
   }
 
-  // The casts are safe because the invoker passes only `AdapterUnaryCall` and `AdapterStreamCall` to the services.
+  // The casts are safe because an invoker passes to its services only the calls that it reports to its sink.
   #wrap(service: string, method: Method): Method {
     if (method.kind === 'unary') {
       return {
         ...method,
         handle: (request, call, caller) => {
-          const trail = trailOf(call as AdapterUnaryCall)!
+          const trail = trailOf(call as typeof call & AuditedCall)!
           trail.head = this.#callerFields.of(method.name, trail.kind, call, caller)
           trail.isUnauthenticated = this.#attributor.isUnauthenticated(caller)
           trail.caller = caller
@@ -189,9 +157,9 @@ class CallLines {
     return {
       ...method,
       open: (call, opener) => {
-        const ask = (request: unknown, caller: Caller): AuditedRequest => this.ask(info, request, call, caller)
-        const stream = new AuditedStream(call, opener, { ask, record: this.record })
-        const invoked = call as AdapterStreamCall
+        const ask = (request: unknown, caller: Caller): AuditedRequest => this.#ask(info, request, call, caller)
+        const stream = new AuditedStream(call, opener, { ask, record: this.#record })
+        const invoked = call as typeof call & AuditedCall
         invoked.trail = stream
         return stream.open(method)
       },
