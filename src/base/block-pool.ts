@@ -24,7 +24,7 @@ export class BlockPool {
   #spare: WeakRef<Uint8Array[]> | undefined
 
   /** Returns an uninitialized buffer of `sizeBytes`, at most `BLOCK_BYTES`. The caller owns it. */
-  lend(sizeBytes: number): PooledBytes {
+  allocate(sizeBytes: number): PooledBytes {
     const block = this.#spare?.deref()?.pop() ?? Buffer.allocUnsafeSlow(BLOCK_BYTES)
     const bytes: PooledBytes = block.subarray(0, sizeBytes)
     bytes.release = (): void => {

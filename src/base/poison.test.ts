@@ -3,7 +3,7 @@ import '#support/poison.ts'
 import { BatchedWriter, BlockPool } from './index.ts'
 
 t.test('a block is overwritten when it is released', async (t) => {
-  const block = new BlockPool().lend(100).fill(1)
+  const block = new BlockPool().allocate(100).fill(1)
   block.release?.()
   t.notOk(block.includes(1))
 })

@@ -100,10 +100,10 @@ class Scheduler {
   /** Start of this turn. Valid while `#endTurn` is scheduled, since the event loop does not sleep then. */
   #startMs = 0
   /** Time of this turn that was granted to async callers of `pause`. They run after the scheduler's callback. */
-  #lentMs = 0
+  #grantedMs = 0
   /** Start and end of the time granted to callers of `pause` that is not yet counted in `spentMs`. */
-  #lentFromMs = 0
-  #lentUntilMs = -Infinity
+  #grantedFromMs = 0
+  #grantedUntilMs = -Infinity
   #hasAccepted = false
   /** End of this turn's time for accepting connections; undefined until that time has begun. */
   #acceptUntilMs: number | undefined
@@ -152,16 +152,16 @@ class Scheduler {
   /** For async code, between two pieces of work: resolves when `priority` has time, which may be at once. */
   pause(priority: Priority): Promise<void> {
     const nowMs = this.#clock.monotonicMs()
-    const usedMs = Math.min(nowMs, this.#lentUntilMs) - this.#lentFromMs
+    const usedMs = Math.min(nowMs, this.#grantedUntilMs) - this.#grantedFromMs
     if (usedMs > 0 && priority !== 'request') {
       this.spentMs[priority] += usedMs
       this.#startMs += usedMs
     }
-    this.#lentFromMs = nowMs
-    if (nowMs < this.#lentUntilMs) return Promise.resolve()
+    this.#grantedFromMs = nowMs
+    if (nowMs < this.#grantedUntilMs) return Promise.resolve()
     return new Promise((resolve) =>
       this.#pauses[priority].soon(() => {
-        this.#lentMs += this.#leftMs
+        this.#grantedMs += this.#leftMs
         resolve()
       }),
     )
@@ -202,10 +202,10 @@ class Scheduler {
       this.#leftMs = REQUEST_BUDGET_MS
       if (this.#nextTurn.length > 0) for (const [lane, task] of this.#nextTurn.splice(0)) this.enqueue(lane, task, true)
       this.#isDue = false
-      if (this.#lentMs > 0) {
-        this.#lentFromMs = this.#clock.monotonicMs()
-        this.#lentUntilMs = this.#lentFromMs + this.#lentMs
-        this.#lentMs = 0
+      if (this.#grantedMs > 0) {
+        this.#grantedFromMs = this.#clock.monotonicMs()
+        this.#grantedUntilMs = this.#grantedFromMs + this.#grantedMs
+        this.#grantedMs = 0
       }
       if (this.#hasWork()) this.#schedule(this.#clock.monotonicMs())
     }
@@ -239,7 +239,7 @@ class Scheduler {
     const lanes = this.#lanes[priority]
     if (lanes.length === 0) return 0
     const startedMs = this.#clock.monotonicMs()
-    const lentMs = this.#lentMs
+    const grantedMs = this.#grantedMs
     let usedMs = 0
     do {
       let weights = 0
@@ -253,19 +253,19 @@ class Scheduler {
         const weight = weightOf(lane)
         this.#runLane(lane, Math.max(leastMs, (allowedMs - usedMs) * Math.min(1, weight / Math.max(weights, 1))))
         weights -= weight
-        usedMs = this.#clock.monotonicMs() - startedMs + this.#lentMs - lentMs
+        usedMs = this.#clock.monotonicMs() - startedMs + this.#grantedMs - grantedMs
       }
-    } while (lanes.length > 0 && usedMs < allowedMs && this.#lentMs === lentMs)
-    if (priority !== 'request') this.spentMs[priority] += usedMs - (this.#lentMs - lentMs)
+    } while (lanes.length > 0 && usedMs < allowedMs && this.#grantedMs === grantedMs)
+    if (priority !== 'request') this.spentMs[priority] += usedMs - (this.#grantedMs - grantedMs)
     return usedMs
   }
 
   #runLane(lane: Lane, sliceMs: number): void {
-    const lentMs = this.#lentMs
+    const grantedMs = this.#grantedMs
     this.#leftMs = sliceMs
     try {
       do lane.resume(lane.tasks.shift()!)
-      while (lane.tasks.length > 0 && this.#leftMs > 0 && this.#lentMs === lentMs)
+      while (lane.tasks.length > 0 && this.#leftMs > 0 && this.#grantedMs === grantedMs)
     } finally {
       lane.isListed = lane.tasks.length > 0
       if (lane.isListed) this.#lanes[lane.priority].push(lane)

@@ -402,7 +402,7 @@ export function buildSnapshotGroup(
     onFatal,
     log: openedLog.log,
     policy: options.snapshot,
-    unlentBytes: options.memory.unlentLogBytes,
+    spareBytes: options.memory.spareLogBytes,
     lastIndex: openedLog.recovered.snapshot?.index ?? NO_INDEX,
     bytesSinceLast: retention.bytes,
   })

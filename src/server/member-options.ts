@@ -57,9 +57,9 @@ export function memberOptions(config: ServerConfig, env: ClientMemoryEnvironment
       proposalBytes: shares.proposals,
       logBytes: shares.raft_log,
       allowedLogBytes: () => accounts.raft_log.bytesMax,
-      // This is called for each applied batch. Skip `unlentSnapshotBytes`, which measures the key index, for a small
+      // This is called for each applied batch. Skip `spareSnapshotBytes`, which measures the key index, for a small
       // log.
-      unlentLogBytes: (logBytes) => shares.raft_log + (logBytes <= shares.raft_log ? 0 : budget.unlentSnapshotBytes),
+      spareLogBytes: (logBytes) => shares.raft_log + (logBytes <= shares.raft_log ? 0 : budget.spareSnapshotBytes),
     },
     boundGarbage: budget.boundGarbage,
     largeReadBytes: shares.large_reads,

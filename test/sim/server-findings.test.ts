@@ -169,7 +169,7 @@ const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
     finding: /^stale renewal/,
   },
   {
-    bug: 'memory is lent twice',
+    bug: 'memory is allotted twice',
     scenario: { ...SINGLE, faultGapMs: 1500, features: ['bursts', 'memory pressure', 'slow disk'] },
     finding: /^memory: .*with room for/,
   },

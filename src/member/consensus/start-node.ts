@@ -30,9 +30,9 @@ export interface LogMemory {
   readonly allowedLogBytes?: () => number
   /**
    * Returns the bytes that the log may grow between two snapshots. A restart reads those entries into memory, so the
-   * limit is lower while the key index has borrowed that memory.
+   * limit is lower while the key index has taken over that memory.
    */
-  readonly unlentLogBytes?: (logBytes: number) => number
+  readonly spareLogBytes?: (logBytes: number) => number
 }
 
 /**

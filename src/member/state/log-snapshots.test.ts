@@ -19,7 +19,7 @@ const conf = (...voters: bigint[]) => ({
 
 const setup = (everyEntries = 10, lastIndex = 0) => {
   const log = new MemoryLog()
-  const state = { applied: 0, voters: [1n], unlentBytes: Infinity, isContested: false, syncCode: '' }
+  const state = { applied: 0, voters: [1n], spareBytes: Infinity, isContested: false, syncCode: '' }
   const storedLog = { keep: (): unknown => undefined }
   const commits: { done: () => void; fail: (error: Error) => void }[] = []
   const fatal: Error[] = []
@@ -46,7 +46,7 @@ const setup = (everyEntries = 10, lastIndex = 0) => {
       data: Buffer.from(`members ${state.voters}`),
     }),
     policy: { everyEntries, everyBytes: 1000 },
-    unlentBytes: () => state.unlentBytes,
+    spareBytes: () => state.spareBytes,
     logger: silentLogger,
     lastIndex: index(lastIndex),
     storedLog,
@@ -279,7 +279,7 @@ t.test('keeps the log shorter while the key index has the memory of a restart', 
   const { clock, log, state, apply } = setup()
   apply(1, 500)
   t.same(log.calls, [])
-  state.unlentBytes = 400
+  state.spareBytes = 400
   apply(2)
   await clock.settle()
   t.same(log.calls, ['commit 2'])

@@ -27,8 +27,8 @@ export interface LogSnapshotsOptions {
   /** Returns the applied index with the configuration and membership at that index. */
   readonly describe: () => LogSnapshot
   readonly policy: Pick<SnapshotPolicy, 'everyEntries' | 'everyBytes'>
-  /** Lowers `everyBytes` while the key index has borrowed the memory that a restart needs for a log of this size. */
-  readonly unlentBytes?: ((logBytes: number) => number) | undefined
+  /** Lowers `everyBytes` while the key index has taken over the memory that a restart needs for a log of this size. */
+  readonly spareBytes?: ((logBytes: number) => number) | undefined
   readonly logger: Logger
   readonly lastIndex: Index
   /**
@@ -71,8 +71,8 @@ export class LogSnapshots {
   noteApplied(applied: Index, bytes: number): void {
     this.#bytesSinceLast += bytes
     if (this.#closed || this.#running !== undefined) return
-    const { policy, unlentBytes } = this.#options
-    const everyBytes = Math.min(policy.everyBytes, unlentBytes?.(this.#bytesSinceLast) ?? Infinity)
+    const { policy, spareBytes } = this.#options
+    const everyBytes = Math.min(policy.everyBytes, spareBytes?.(this.#bytesSinceLast) ?? Infinity)
     const entries = applied - Math.max(this.#lastIndex, this.#skippedIndex)
     if (entries <= policy.everyEntries && this.#bytesSinceLast <= everyBytes) return
     void this.#start(false)

@@ -15,7 +15,7 @@ import { HTTP2_LIMITS, type StreamWindows } from '../http2/index.ts'
 import { MESSAGE_HEAD_BYTES } from './framing.ts'
 import { GRPC_LIMITS } from './limits.ts'
 
-const LOAN_BYTES = HTTP2_LIMITS.connectionWindowBytes
+const RAISE_BYTES = HTTP2_LIMITS.connectionWindowBytes
 
 /** A raised window is lowered after this many periodic checks without a large request, even if memory is plentiful. */
 const UNUSED_CHECKS_MAX = 60_000 / HTTP2_LIMITS.checkPeriodMs
@@ -49,7 +49,7 @@ export class InitialWindowTuner {
 
   /** Memory set aside for all connections with a raised window. */
   get heldBytes(): number {
-    return this.#raised.size * LOAN_BYTES
+    return this.#raised.size * RAISE_BYTES
   }
 
   /** Called when the length of a large request is known. `waits` is true if the request has to wait for memory. */
@@ -80,12 +80,12 @@ export class InitialWindowTuner {
   }
 
   #raise(windows: StreamWindows): void {
-    if (!this.#hasRoomFor(LOAN_BYTES)) {
+    if (!this.#hasRoomFor(RAISE_BYTES)) {
       this.#isWanted = true
       return
     }
     this.#raised.set(windows, 0)
-    windows.raise(Math.min(MESSAGE_HEAD_BYTES + this.#requests.receiveBytesMax, LOAN_BYTES))
+    windows.raise(Math.min(MESSAGE_HEAD_BYTES + this.#requests.receiveBytesMax, RAISE_BYTES))
   }
 
   #lower(windows: StreamWindows): void {

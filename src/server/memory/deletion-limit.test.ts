@@ -39,7 +39,7 @@ t.test('a range whose tombstones do not fit into memory is refused, with a numbe
   t.equal(
     runStepsToEnd(check({ deleteRange: upTo(2000) })!),
     undefined,
-    'memory that others have borrowed refuses nothing',
+    'memory that others have taken refuses nothing',
   )
   t.same(claims, [2000 * 45])
   isDenied = true

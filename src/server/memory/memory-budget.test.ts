@@ -151,16 +151,16 @@ void t.test('metrics show the limit, and share and use by holder', async (t) => 
   t.match(text, containing('quorate_memory_used_bytes{holder="runtime"} 780\n'))
 })
 
-void t.test('the key index borrows the share of snapshots, which shrinks by as much', async (t) => {
+void t.test('the key index takes over the share of snapshots, which shrinks by as much', async (t) => {
   const budget = budgetOf({ memoryLimitBytes: 256 * MIB })
   const { key_index: own, snapshots } = budget.shares
   t.ok(budget.indexMax.bytes > own + snapshots)
   let indexBytes = 0
   budget.meter('key_index', () => indexBytes)
-  const unlent = [own, own + MIB, budget.indexMax.bytes].map(
-    (bytes) => ((indexBytes = bytes), budget.unlentSnapshotBytes),
+  const spare = [own, own + MIB, budget.indexMax.bytes].map(
+    (bytes) => ((indexBytes = bytes), budget.spareSnapshotBytes),
   )
-  t.same(unlent, [snapshots, snapshots - MIB, 0])
+  t.same(spare, [snapshots, snapshots - MIB, 0])
 })
 
 const QUEUES = ['partial_requests', 'proposals', 'unflushed', 'large_reads', 'snapshots'] as const
@@ -267,11 +267,11 @@ void t.test('a full index, its clients and full buffers fit together', async (t)
 function released({ shares, limitBytes }: MemoryBudget, indexBytes: number) {
   const { key_index: own, snapshots, runtime, audit } = shares
   const bufferBytes = Object.values(shares).reduce((a, b) => a + b) - own - snapshots - runtime - audit
-  const lentBytes = Math.max(own + snapshots - indexBytes, limitBytes / 8)
+  const allottedBytes = Math.max(own + snapshots - indexBytes, limitBytes / 8)
   return {
     index: own + snapshots + Math.floor(Math.min(bufferBytes, limitBytes - runtime - own - snapshots) / 2),
-    clients: (lentBytes * 2) / 3,
-    output: shares.send_queues + shares.watch_backlogs + lentBytes / 3,
+    clients: (allottedBytes * 2) / 3,
+    output: shares.send_queues + shares.watch_backlogs + allottedBytes / 3,
     partial: shares.partial_requests + Math.floor(snapshots / 2),
     deletion: Math.max(shares.unflushed, limitBytes - runtime - indexBytes),
   }
@@ -323,7 +323,7 @@ void t.test('the index keeps its limit while loans return, and stops only if the
   const { budget, used } = holders
   budget.balance()
   for (const name of [...OUTPUTS, ...QUEUES]) holders.fill(name)
-  t.ok(budget.freeBytes >= 16 * MIB, 'borrowers leave what the index has claimed')
+  t.ok(budget.freeBytes >= 16 * MIB, 'other holders leave what the index has claimed')
   holders.fill('key_index')
   t.ok(used.key_index < budget.indexMax.bytes / 2 && budget.freeBytes > -12 * STEP_BYTES)
   t.notOk(holders.take('send_queues', 1))
@@ -348,10 +348,10 @@ void t.test('an operator can connect although others have taken more than the li
   t.notOk(budget.hasRoomFor('connection'))
 })
 
-void t.test('neither the index nor a deletion gets what clients have borrowed', async (t) => {
+void t.test('neither the index nor a deletion gets what clients have taken', async (t) => {
   const { budget, used } = new Holders(256 * MIB)
   used.watchers = 20 * MIB
-  t.same(budget.indexLimit, budget.indexMax, 'their least part is not borrowed')
+  t.same(budget.indexLimit, budget.indexMax, 'their least part does not count')
   used.watchers = 50 * MIB
   t.ok(budget.indexLimit.bytes < budget.indexMax.bytes - 28 * MIB)
   used.key_index = 80 * MIB

@@ -30,7 +30,7 @@ const YOUNG_BYTES = 16 * MIB
  */
 const UNSHRUNK = { part: 1 / 16, bytesMax: 32 * MIB }
 /** Fraction of the buffers' memory that a large key index may take over. */
-const LENT_PART = 1 / 2
+const INDEX_TAKEOVER_PART = 1 / 2
 /** Part of `NODE_BYTES` that is not anonymous memory: the program's pages that are in use, and the kernel's buffers. */
 const SYSTEM_BYTES = 32 * MIB
 /** Fraction of V8's heap limit that key indexes may use. The program and garbage need the rest. */
@@ -135,7 +135,7 @@ export class MemoryBudget {
   #clientSnapshotBytes = (): number => 0
   #deletionBalances = 0
   #shortBalances = 0
-  /** Collects dead buffers if they take too much memory. The ledger calls it before it lends beyond a floor. */
+  /** Collects dead buffers if they take too much memory. The ledger calls it before it allots memory beyond a floor. */
   readonly boundGarbage = (): void => this.process.boundGarbage?.()
 
   constructor(config: BudgetConfig, process: ProcessMemory) {
@@ -228,7 +228,7 @@ export class MemoryBudget {
     // Incomplete requests cannot wait, and are refused at their maximum. Set that above their share, so that a burst
     // fits.
     const partial = (): number => shares.partial_requests + Math.floor(shares.snapshots / 2)
-    const index = (): number => this.indexMax.bytes - this.#borrowedBytes()
+    const index = (): number => this.indexMax.bytes - this.#clientsExcessBytes()
     return {
       key_index: open(AccountRank.stays, 0, index, 'key_index'),
       clients: open(AccountRank.stays, MIB, () => this.#clientBytes() * (1 - OUTPUT_PART), 'watchers', 'connections'),
@@ -238,7 +238,7 @@ export class MemoryBudget {
       partial_requests: open(AccountRank.refuses, floors.partial_requests, partial, 'partial_requests'),
       proposals: queue('proposals'),
       unflushed: queue('unflushed'),
-      raft_log: queue('raft_log', () => shares.raft_log + this.unlentSnapshotBytes),
+      raft_log: queue('raft_log', () => shares.raft_log + this.spareSnapshotBytes),
       peer_queues: open(AccountRank.waits, 0, () => shares.peer_queues, 'peer_queues'),
       large_reads: queue('large_reads'),
       watch_backlogs: queue('watch_backlogs', output),
@@ -286,7 +286,7 @@ export class MemoryBudget {
   }
 
   /** Memory for incoming snapshots that the key index has not taken over. */
-  get unlentSnapshotBytes(): number {
+  get spareSnapshotBytes(): number {
     const indexBytes = this.heldBy('key_index')
     return Math.max(0, Math.min(this.shares.snapshots, this.twoIndexesMax.bytes - indexBytes))
   }
@@ -449,7 +449,7 @@ export class MemoryBudget {
   }
 
   /** Memory that clients use beyond their guaranteed part. It lowers the maximum of the key index. */
-  #borrowedBytes(): number {
+  #clientsExcessBytes(): number {
     const leastBytes = this.limitBytes * CLIENTS_PART_MIN * (1 - OUTPUT_PART)
     return Math.max(0, this.accounts.clients.options.heldBytes() - leastBytes)
   }
@@ -475,7 +475,7 @@ function planOf(config: BudgetConfig, process: ProcessMemory, earlierBytes = 0) 
   const twoIndexesMax = { bytes: shares.key_index + shares.snapshots, heapBytes }
   const bufferBytes = sum(Object.keys(BUFFERS).map((holder) => shares[holder as MemoryHolderName]))
   const idleBytes = Math.min(bufferBytes, limitBytes - shares.runtime - twoIndexesMax.bytes)
-  const indexMax = { bytes: twoIndexesMax.bytes + Math.floor(idleBytes * LENT_PART), heapBytes }
+  const indexMax = { bytes: twoIndexesMax.bytes + Math.floor(idleBytes * INDEX_TAKEOVER_PART), heapBytes }
   const { runtime, leveldb, audit } = shares
   const fixedBytes = runtime - Math.max(0, YOUNG_BYTES - garbageBytes / 2) + leveldb + audit
   const clientBytes = Math.min(limitBytes * CLIENTS_PART_MIN * (1 - OUTPUT_PART), CLIENTS_KEPT_BYTES_MAX)

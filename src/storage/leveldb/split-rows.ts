@@ -3,7 +3,7 @@
 //
 // So before the store is opened, a second LevelDB instance rewrites the tables, in the directory `COPY_DIRECTORY`:
 //
-//   lend      It gets links to the tables, copies of the logs, and a MANIFEST with all tables in level 0. Only there
+//   link      It gets links to the tables, copies of the logs, and a MANIFEST with all tables in level 0. Only there
 //             does a compaction take every table that has a version of its keys.
 //   compact   It merges them into new tables, with one version of each key.
 //   move      Its files move into the store. They have new numbers, so the old MANIFEST names none of them.

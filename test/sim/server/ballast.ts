@@ -1,4 +1,4 @@
-// Takes all memory that a member's ledger can lend. No run comes near the memory limit by itself.
+// Takes all memory that a member's ledger can allot. No run comes near the memory limit by itself.
 
 import type { MemoryBudget } from '#src/server/index.ts'
 

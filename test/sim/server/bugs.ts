@@ -278,7 +278,7 @@ const PLANTED = {
           return entries
         },
     ),
-  'memory is lent twice': () => patch(MemoryAccount.prototype, 'fits', () => () => true),
+  'memory is allotted twice': () => patch(MemoryAccount.prototype, 'fits', () => () => true),
   'a member differs, and nobody checks': (world: World) =>
     patch(
       Member.prototype,

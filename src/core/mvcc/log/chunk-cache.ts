@@ -19,7 +19,7 @@ const WRITTEN_SHARE = 1 / 4
  */
 export class ChunkCache {
   #bytesMax: number
-  /** The part of `#bytesMax` that is not borrowed from the value tables. `WRITTEN_SHARE` is a fraction of it. */
+  /** The part of `#bytesMax` that is not taken from the value tables. `WRITTEN_SHARE` is a fraction of it. */
   #baseBytes: number
   readonly #memory: RowMemory
   readonly #read = new Set<ResidentRow>()

@@ -35,10 +35,10 @@ export class ChunkRows {
   readonly longFetches = new LongReadQueue()
   /** Limits blocking reads; undefined when reads never wait for a disk. Set when the store opens. */
   blocking: ReadBackOff | undefined
-  /** Lends memory for a value of a chunk until the next read. */
+  /** Returns memory for a value of a chunk, borrowed until the next read. */
   readonly allocateScratch: BufferAllocator = (sizeBytes) => {
     const bytes = this.#scratch.subarray(0, sizeBytes)
-    if (poison !== undefined) this.#nextLoan(bytes)
+    if (poison !== undefined) this.#poisonPrevious(bytes)
     return bytes
   }
   readonly #backend: Backend
@@ -51,7 +51,7 @@ export class ChunkRows {
   /** Read buffer for rows larger than `CHUNK_BYTES`. Weak, so that the next full garbage collection frees it. */
   #largeScratch: WeakRef<Uint8Array> | undefined
   /** Only in tests: the buffer of the last read. The next read poisons it, to expose callers that still use it. */
-  #lent: Uint8Array | undefined
+  #borrowed: Uint8Array | undefined
   /** Fetches in progress by `Chunk.serial`, which readers of the same row share. */
   readonly #fetches = new Map<number, Promise<ChunkView>>()
 
@@ -138,7 +138,7 @@ export class ChunkRows {
     cached: boolean,
     allocate: BufferAllocator,
   ): Uint8Array | undefined {
-    if (poison !== undefined) this.#nextLoan(undefined)
+    if (poison !== undefined) this.#poisonPrevious(undefined)
     if (chunk.view !== undefined || this.#admits(chunk, cached)) return undefined
     const tables = this.#tables
     const entry = tables.find(chunk, main, sub)
@@ -221,14 +221,14 @@ export class ChunkRows {
   }
 
   #tryRow(chunk: Chunk, isUsed: boolean, isOwned: boolean): ChunkView | undefined {
-    if (poison !== undefined) this.#nextLoan(undefined)
+    if (poison !== undefined) this.#poisonPrevious(undefined)
     const { row } = chunk
     if (row !== undefined) {
       if (isUsed) row.used = true
       return row.view
     }
     const scratch = isOwned ? undefined : this.#scratchFor(chunk)
-    if (poison !== undefined) this.#nextLoan(scratch)
+    if (poison !== undefined) this.#poisonPrevious(scratch)
     if (this.blocking?.begin() === false) return undefined
     const view = this.#readRow(chunk, scratch)
     this.blocking?.end(chunk.rowBytes)
@@ -241,9 +241,9 @@ export class ChunkRows {
     return new ChunkView(row)
   }
 
-  #nextLoan(bytes: Uint8Array | undefined): void {
-    if (this.#lent !== undefined) poison?.(this.#lent)
-    this.#lent = bytes
+  #poisonPrevious(bytes: Uint8Array | undefined): void {
+    if (this.#borrowed !== undefined) poison?.(this.#borrowed)
+    this.#borrowed = bytes
   }
 
   #scratchFor({ rowBytes }: Chunk): Uint8Array | undefined {

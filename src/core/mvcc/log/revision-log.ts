@@ -129,8 +129,8 @@ export class RevisionLog {
   // Writing
 
   /**
-   * Lends memory for the KeyValue of the next put, until its `append`. One above `CHUNK_BYTES` is placed directly in a
-   * new row, which saves copying it.
+   * Returns memory for the KeyValue of the next put, borrowed until its `append`. One above `CHUNK_BYTES` is placed
+   * directly in a new row, which saves copying it.
    */
   readonly takeKeyValue = (sizeBytes: number): Buffer => {
     if (sizeBytes <= CHUNK_BYTES) {

@@ -71,7 +71,7 @@ export class PairEncoder {
     const isSmall = read.sizeBytes + getBytes <= BLOCK_BYTES / 2
     const allocate = (offset: number): PooledBytes => {
       const sizeBytes = Math.min(BLOCK_BYTES, Math.ceil(roomBytes) - offset)
-      return isSmall || sizeBytes < POOLED_BYTES_MIN ? Buffer.allocUnsafe(sizeBytes) : this.#pool.lend(sizeBytes)
+      return isSmall || sizeBytes < POOLED_BYTES_MIN ? Buffer.allocUnsafe(sizeBytes) : this.#pool.allocate(sizeBytes)
     }
     const shape = { tag, bytesMax: windowBytes, blockBytes: BLOCK_BYTES, allocate }
     const { blocks, length, sizeBytes, stored } = yield* read.windowSteps(shape, true, reads)

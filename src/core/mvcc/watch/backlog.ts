@@ -2,8 +2,7 @@
 //
 // At `bytesMax`, no event is lost and no client waits for another. Instead, responses and stream buffers shrink to
 // `THROTTLED_RESPONSE_BYTES`, and further events are read from the history later. A single event cannot shrink, so a
-// large one borrows memory. When none is left to borrow, streams queue for it, and those whose clients read nothing are
-// ended.
+// large one takes more memory. When none is left, streams queue for it, and those whose clients read nothing are ended.
 //
 // A stream whose client keeps up may bypass that queue, with one event at a time. All such events share a reservation
 // of `outputFloorBytes` beyond the limit. Rejected: allowing one event for every empty stream, since thousands of them
@@ -16,7 +15,7 @@ export const THROTTLED_RESPONSE_BYTES = 32 * 1024
 export interface WatchMemory {
   /** Lowest value that `outputBytesMax` can return. Needed only if that may be below `WatchOutputBacklog.bytesMax`. */
   readonly outputFloorBytes?: number
-  /** Returns the current limit on bytes that wait for watch clients, including memory that can be borrowed. */
+  /** Returns the current limit on bytes that wait for watch clients, including memory that the ledger can allot. */
   outputBytesMax(): number
   hasRoomFor(kind: 'watcher'): boolean
 }

@@ -11,7 +11,7 @@ import type { StoredChange } from '../change.ts'
 import { WatchHub } from './hub.ts'
 
 /** Takes lent responses while it is `isWilling`. */
-class BorrowingSink extends TestSink {
+class LentSink extends TestSink {
   isWilling = true
   loans = 0
   onLoan: (() => void) | undefined
@@ -61,19 +61,19 @@ const eventsOf = (sink: TestSink): unknown[] =>
       .map(({ kv, prevKv }) => [watchId, textOf(kv), textOf(prevKv)]),
   )
 
-t.test('sinks that borrow, refuse or know no loans get the same events, of any size', async (t) => {
+t.test('sinks that take, refuse or do not know lent bytes get the same events, of any size', async (t) => {
   for (const seed of seedsToRun(3)) {
     const random = seededRandom(seed)
     const { hub, watch, write } = await setup()
     const watchers = [0n, 64n, 300n, -(2n ** 63n)].flatMap((id) =>
       [true, false].flatMap((prevKv) =>
-        [new BorrowingSink(), new TestSink()].map((sink) => ({ id, prevKv, sink: watch(sink, prevKv, id) })),
+        [new LentSink(), new TestSink()].map((sink) => ({ id, prevKv, sink: watch(sink, prevKv, id) })),
       ),
     )
-    const borrowers = watchers.map(({ sink }) => sink).filter((sink) => sink instanceof BorrowingSink)
+    const lentSinks = watchers.map(({ sink }) => sink).filter((sink) => sink instanceof LentSink)
     const history: [value: string, previous: string | undefined][] = []
     for (let previous: string | undefined; history.length < 40;) {
-      for (const sink of borrowers) sink.isWilling = random.chance(70)
+      for (const sink of lentSinks) sink.isWilling = random.chance(70)
       const sizeBytes = random.pick([0, 100, 5000, 16_300, 32_600, 65_200]) + random.below(100)
       const value = previous !== undefined && random.chance(10) ? undefined : random.bytes(sizeBytes)
       write(value, random.pick([NO_LEASE, -5n as LeaseId]))
@@ -86,14 +86,14 @@ t.test('sinks that borrow, refuse or know no loans get the same events, of any s
         history.map(([value, previous]) => [id, value, prevKv ? previous : undefined]),
       )
     t.ok(watchers.every(isRight), `seed ${seed}`)
-    t.ok(borrowers.every(({ loans }) => loans > 0))
+    t.ok(lentSinks.every(({ loans }) => loans > 0))
     t.equal(hub.eventsSent, watchers.length * history.length)
   }
 })
 
-t.test('a watcher that has borrowed an event gets no progress notice in that period', async (t) => {
+t.test('a watcher that was lent an event gets no progress notice in that period', async (t) => {
   const { hub, write } = await setup()
-  const sink = new BorrowingSink()
+  const sink = new LentSink()
   hub.openStream(sink, 0).create(createRequest({ on: 'a', progressNotify: true }))
   write(Buffer.from('one'))
   sink.responses = []
@@ -105,14 +105,14 @@ t.test('a watcher that has borrowed an event gets no progress notice in that per
 
 t.test('sinks that are blocked share one copy', async (t) => {
   const { watch, write } = await setup()
-  const sinks = [0n, 1n, 2n].map((id) => watch(Object.assign(new BorrowingSink(), { isWilling: false }), true, id))
+  const sinks = [0n, 1n, 2n].map((id) => watch(Object.assign(new LentSink(), { isWilling: false }), true, id))
   write(Buffer.from('one'))
   t.equal(new Set(sinks.map(({ responses }) => responses[0]!.events[0])).size, 1)
 })
 
 t.test('a member that sends an event during the loan of another member does not overwrite it', async (t) => {
   const [one, other] = [await setup(), await setup()]
-  const [sink, otherSink] = [one.watch(new BorrowingSink(), false), other.watch(new BorrowingSink(), false)]
+  const [sink, otherSink] = [one.watch(new LentSink(), false), other.watch(new LentSink(), false)]
   sink.onLoan = () => other.write(Buffer.from('other'))
   one.write(Buffer.from('one'))
   t.same([eventsOf(sink), eventsOf(otherSink)], [[[0n, 'one', undefined]], [[0n, 'other', undefined]]])

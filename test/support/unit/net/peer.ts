@@ -269,7 +269,7 @@ export class Source {
     const piece = Buffer.alloc(Math.max(...this.#sizes, 1))
     try {
       for (const [i, size] of this.#sizes.entries()) {
-        // Reuse the memory: it is only lent to the reader.
+        // Reuse the memory: the reader has only borrowed it.
         piece.fill(i & 0xff)
         this.hash.update(piece.subarray(0, size))
         this.givenBytes += size

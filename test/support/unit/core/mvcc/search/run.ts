@@ -361,11 +361,11 @@ export class Run {
 /** Restores rows like a received store: in reused memory, in slices of any length. */
 function receive(rebuilder: IndexRebuilder, rows: Row[], random: SeededRandom): void {
   while (rows.length > 0) {
-    const lent = rows
+    const borrowed = rows
       .splice(0, random.below(6))
       .map(({ key, value }) => ({ key: Buffer.from(key), value: Buffer.from(value) }))
-    rebuilder.add(lent)
-    for (const { key, value } of lent) {
+    rebuilder.add(borrowed)
+    for (const { key, value } of borrowed) {
       key.fill(0xff)
       value.fill(0xff)
     }

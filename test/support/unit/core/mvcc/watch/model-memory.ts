@@ -8,7 +8,7 @@ import { check } from '../search/check.ts'
 const READER_BYTES = 2 ** 20
 
 export class ModelMemory implements WatchMemory {
-  /** The hub's own limit, beyond which it borrows. */
+  /** The hub's own limit, beyond which it asks the ledger. */
   readonly backlogBytes: number
   readonly outputFloorBytes: number
   /** The most that `outputBytesMax` returns in this run. */
