@@ -6,11 +6,14 @@ import { joinHostPort } from '../base/index.ts'
 
 export const NO_SUCH_HOST = 'no such host'
 
+/** A host name could not be resolved. */
+export class LookupFailed extends Error {}
+
 /** Returns an error with Go's text, and with the code of `dns.lookup`. `server` may lack its port. */
 export function lookupError(name: string, reason: string, server?: string): Error {
   const on = server === undefined ? '' : ` on ${isIP(server) === 0 ? server : joinHostPort(server, 53)}`
   const code = reason === NO_SUCH_HOST ? 'ENOTFOUND' : 'EAI_AGAIN'
-  return Object.assign(new Error(`lookup ${name}${on}: ${reason}`), { code })
+  return Object.assign(new LookupFailed(`lookup ${name}${on}: ${reason}`), { code })
 }
 
 /** Resolves a host name with `getaddrinfo`. Returns at least one address, or rejects. */

@@ -7,7 +7,7 @@
 import type { LookupAddress } from 'node:dns'
 import { type LookupFunction, isIP } from 'node:net'
 import type { Clock } from '../env/index.ts'
-import { systemResolver } from '../host/index.ts'
+import { LookupFailed, systemResolver } from '../host/index.ts'
 
 export const LOOKUP_LIMITS = {
   /** Maximum number of host names that are cached or being looked up. */
@@ -44,7 +44,7 @@ export class NameLookups {
    */
   addressesOf(host: string, mayBeOld = true): Promise<Addresses> {
     const name = this.#names.get(host) ?? this.#add(host)
-    if (name === undefined) return Promise.reject(new Error(`lookup ${host}: too many lookups`))
+    if (name === undefined) return Promise.reject(new LookupFailed(`lookup ${host}: too many lookups`))
     const next = (name.next ??= this.#start(name))
     const { last } = name
     if (!mayBeOld || last === undefined || this.#clock.monotonicMs() - last.atMs > LOOKUP_LIMITS.recentMs) return next

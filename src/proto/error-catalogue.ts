@@ -7,6 +7,8 @@ export interface ClientError {
   readonly message: string
 }
 
+// The annotation lets the status page's bundle leave out `errors`.
+/* @__NO_SIDE_EFFECTS__ */
 const clientError = (code: ClientError['code'], message: string): ClientError => Object.freeze({ code, message })
 
 export const errors = {
@@ -132,3 +134,30 @@ export const errors = {
   contextCanceled: clientError(1, 'context canceled'),
   deadlineExceeded: clientError(4, 'context deadline exceeded'),
 } as const
+
+// The texts below have a variable part, and nothing else on the wire tells their kind. Commands and the status page
+// read them from members of other releases, so the fixed parts must not change.
+
+/** Start of the text about a stalled disk, in the errors of etcd's Status response and in /health. */
+export const DISK_STALLED = 'disk stalled: '
+
+const LIMIT_START = 'etcdserver: limit "'
+const LIMIT_MIDDLE = '" exceeded: at most '
+
+export interface ExceededLimit {
+  readonly hard: number
+  /** Name of the resource in the file of limits, such as `writes-per-second`. */
+  readonly resource: string
+}
+
+/** Returns the error for a request beyond a configured limit. */
+export const limitExceeded = (rule: string, { hard, resource }: ExceededLimit): ClientError =>
+  clientError(8, `${LIMIT_START}${rule}${LIMIT_MIDDLE}${hard} ${resource.replaceAll('-', ' ')}`)
+
+/** Reads the message of `limitExceeded`. Returns undefined for any other. */
+export function exceededLimitOf(message: string): ExceededLimit | undefined {
+  const parts = message.split(LIMIT_MIDDLE)
+  if (parts.length < 2 || !message.startsWith(LIMIT_START)) return undefined
+  const [hard, ...words] = parts.at(-1)!.split(' ')
+  return { hard: Number(hard), resource: words.join('-') }
+}

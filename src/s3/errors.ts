@@ -1,5 +1,6 @@
 // Explains errors of an object store and how to fix them.
 
+import { UNKNOWN_CA } from '../trust/index.ts'
 import { profileFilePaths } from './profile-files.ts'
 
 interface ServiceError {
@@ -43,7 +44,7 @@ function adviceOf(error: ServiceError): string {
   if (isUnreached(error)) return '; where only a proxy leads out, set HTTPS_PROXY'
   if (code === 'ERR_INVALID_URL' || isPlainStore(error))
     return '; the endpoint in AWS_ENDPOINT_URL_S3 must begin with http:// or https://, whichever the store speaks'
-  return message.includes('unknown authority') ? '; name the file of a private CA in AWS_CA_BUNDLE' : ''
+  return message.includes(UNKNOWN_CA) ? '; name the file of a private CA in AWS_CA_BUNDLE' : ''
 }
 
 const isPlainStore = (error: ServiceError): boolean =>

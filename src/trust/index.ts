@@ -2,6 +2,7 @@ export { MalformedDer } from './der.ts'
 export { matchesHost } from './names.ts'
 export { Extension, Signature, Usage } from './oids.ts'
 export { revokedSerialsIn } from './revocation-list.ts'
+export { UNKNOWN_CA } from './rules.ts'
 export {
   type ServerVerifyOptions,
   clientCasOf,

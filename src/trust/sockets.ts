@@ -138,8 +138,11 @@ function goRulesError(sent: Chain, cas: TrustedCas, purpose: VerificationPurpose
   if (sent.length > SENT_MAX) return new CertificateRefused(`x509: a chain of more than ${SENT_MAX} certificates`)
   // As in Go, a fault of the leaf is reported before a missing path.
   const violation = cas.leafRefusal(sent[0], purpose) ?? cas.refusalOf(sent, purpose)
-  return violation && new CertificateRefused(UNVERIFIED + violation.text, violation.outOfDate)
+  return violation && new CertificateRefused(UNVERIFIED + violation.text, faultOf(violation), violation.outOfDate)
 }
+
+const faultOf = ({ rule, text }: RuleViolation): CertificateRefused['fault'] =>
+  text === UNKNOWN_CA ? 'unknown CA' : rule === 'host name' ? 'other name' : undefined
 
 function revocationIn(chain: Chain, revoked: ReadonlySet<string> | undefined): string | undefined {
   const serial = chain.map(({ serialNumber }) => serialText(serialNumber)).find((one) => revoked?.has(one))
@@ -177,10 +180,13 @@ function contextOf({ ca, cert, key, ciphers, minVersion, maxVersion }: ServerVer
 }
 
 export class CertificateRefused extends Error {
+  /** Set for the faults that have a remedy of their own. */
+  readonly fault: 'unknown CA' | 'other name' | 'revoked' | undefined
   readonly outOfDate: RuleViolation['outOfDate']
 
-  constructor(message: string, outOfDate?: RuleViolation['outOfDate']) {
+  constructor(message: string, fault?: CertificateRefused['fault'], outOfDate?: RuleViolation['outOfDate']) {
     super(message)
+    this.fault = fault
     this.outOfDate = outOfDate
   }
 }
@@ -193,7 +199,7 @@ export function serverCertificateError(socket: TLSSocket, options: ServerVerifyO
   if (rejectUnauthorized === false) return undefined
   try {
     const certificate = socket.getPeerCertificate()
-    if (!hasCertificate(certificate)) return new Error("tls: server didn't provide a certificate")
+    if (!hasCertificate(certificate)) return new CertificateRefused("tls: server didn't provide a certificate")
     const name = (servername || host || 'localhost').replace(/%.*$/, '')
     const hosts = otherName === undefined ? [name] : [name, otherName]
     const trusted = (): TrustedCas => (ca === undefined ? systemCas().all : casOf([ca].flat()))
@@ -205,7 +211,7 @@ export function serverCertificateError(socket: TLSSocket, options: ServerVerifyO
         : goRulesError(sent, trusted(), { usage: 'server', hosts, nowMs: Date.now() })
       if (error !== undefined) return error
       const revocation = revocationIn(sent, revoked)
-      if (revocation !== undefined) return new CertificateRefused(revocation)
+      if (revocation !== undefined) return new CertificateRefused(revocation, 'revoked')
     }
     const refusal = checkCertificate?.(certificate)
     if (refusal === undefined) onVerified?.(socket, trusted())

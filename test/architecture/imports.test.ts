@@ -51,7 +51,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   'api/grpc': [...basics, 'api/invoker', 'api/status', 'member'],
   'api/json': [...basics, 'api/invoker'],
   'api/http': [...basics, 'member', 'telemetry/metrics', 'kubernetes'],
-  'api/progress': [],
+  'api/progress': ['proto'],
   'api/status': ['base'],
   'api/ui': ['kubernetes', 'api/progress', 'api/status'],
   net: [...basics, 'api/invoker', 'files', 'host', 'trust'],
@@ -88,7 +88,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
     'server/config',
     'client',
   ],
-  'server/supervisor': ['base', 'env', 'files', 'host', 'net', 'server/config', 'server/embed', 'client'],
+  'server/supervisor': ['base', 'env', 'files', 'host', 'trust', 'net', 'server/config', 'server/embed', 'client'],
   'tools/launch': ['base'],
   'tools/grpc-proxy': [...basics, 'client'],
   'tools/cli': [
@@ -106,8 +106,9 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
 
 /** Entry points beside `index.ts`: code that a plain start does not load, and types that ship alone. */
 const OTHER_ENTRY_POINTS: ReadonlySet<string> = new Set([
-  // The status page loads nothing else of base/, which needs Node.js.
+  // The status page loads nothing else of base/ and proto/, which need Node.js.
   'base/json-fields.ts',
+  'proto/error-catalogue.ts',
   'proto/json/index.ts',
   'client/api.ts',
   'server/embed/api.ts',

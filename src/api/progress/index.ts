@@ -6,6 +6,8 @@
 // cannot decide it: under load a healthy member trails by thousands, and in a quiet cluster a stuck one by a
 // single entry.
 
+import { DISK_STALLED } from '../../proto/error-catalogue.ts'
+
 /** Time within which a member must store the cluster's newest entry to count as caught up. */
 export const MEMBER_CATCH_UP_TIMEOUT_MS = 5000
 
@@ -47,5 +49,7 @@ export const missingEntriesText = (entries: number): string =>
 /**
  * Finds a member's report of a stalled disk among its errors. Such a member has not caught up, whatever its indexes.
  */
-export const findDiskStall = (errors: readonly string[]): string | undefined =>
-  /disk stalled: .*/.exec(errors.join('\n'))?.[0]
+export function findDiskStall(errors: readonly string[]): string | undefined {
+  const line = errors.flatMap((error) => error.split(/\r?\n/)).find((each) => each.includes(DISK_STALLED))
+  return line?.slice(line.indexOf(DISK_STALLED))
+}

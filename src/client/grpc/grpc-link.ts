@@ -2,6 +2,7 @@
 
 import { isTlsDowngrade, parseEndpoint } from '../../base/index.ts'
 import { type Clock, Code } from '../../env/index.ts'
+import { CertificateRefused } from '../../trust/index.ts'
 import { etcdserverpb } from '../../proto/index.ts'
 import type { ClientEvent } from '../api.ts'
 import { GrpcChannel, asCallFailure, isOutOfStreamIds } from './channel.ts'
@@ -73,7 +74,7 @@ const KEEPALIVE_TIMEOUT_MS = 120_000
 const NEVER_MS = 2 ** 31 - 1
 /** Timeout of the call that finds out why there is no connection. */
 const REASON_MS = 500
-/** Matches TLS errors, which dialing again would not fix. */
+/** Matches the TLS errors of OpenSSL and Node.js, which dialing again would not fix. */
 const LASTING = /certificate|alert unknown ca|wrong version number|packet length too long/i
 /** Default connect timeout. When it expires, nothing has been sent, so another server can safely be tried. */
 const CONNECT_MS = 2_000
@@ -229,7 +230,8 @@ export class GrpcLink implements Link {
     const error = this.#channel.errorBehind(details)
     const { text, cause }: ConnectFailure = this.#explain?.(reason, error) ?? { text: reason }
     const ofProxy = error instanceof ProxyFailed ? error.connectCause : undefined
-    return notConnected(this.endpoint, { text, cause: ofProxy ?? cause }, LASTING.test(reason))
+    const isLasting = error instanceof CertificateRefused || LASTING.test(reason)
+    return notConnected(this.endpoint, { text, cause: ofProxy ?? cause }, isLasting)
   }
 
   #failureOf(error: unknown): unknown {

@@ -9,13 +9,24 @@ export interface ConnectFailure {
   readonly text: string
   /**
    * - `no answer`: the server or its proxy is silent.
+   * - `lookup`: the name of the server or of its proxy cannot be resolved.
    * - `withheld`: the endpoint has no TLS, so it gets no credentials.
    * - `certificate`: one is refused, missing or not yet valid. Only a server that is up can cause that.
    * - `expired`: the same for one that has expired.
+   * - `untrusted`: the server's certificate is refused for another reason than its dates.
    * - `closed`: the server or its proxy closed the connection without a reason.
    * - `closed without TLS`: the server did so on a plain connection, so it may expect TLS.
    */
-  readonly cause?: 'no answer' | 'withheld' | 'certificate' | 'expired' | 'closed' | 'closed without TLS' | undefined
+  readonly cause?:
+    | 'no answer'
+    | 'lookup'
+    | 'withheld'
+    | 'certificate'
+    | 'expired'
+    | 'untrusted'
+    | 'closed'
+    | 'closed without TLS'
+    | undefined
 }
 
 type EndpointFailure = ConnectFailure & { readonly endpoint: string }

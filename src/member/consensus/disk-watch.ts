@@ -9,6 +9,7 @@
 import { RingQueue, assertAscending } from '../../base/index.ts'
 import type { RawNode } from '../../core/raft/index.ts'
 import type { Gauge, Logger, Metrics } from '../../env/index.ts'
+import { DISK_STALLED } from '../../proto/index.ts'
 import type { BackendCommitter } from '../state/backend-committer.ts'
 
 export const DISK_TICK_MS = 100
@@ -137,8 +138,7 @@ export class DiskWatch {
     }
     const isDue = this.#stall === undefined || this.#msSince(this.#reportedTick) >= REPORT_MS
     const seconds = Math.floor(ageMs / 1000)
-    // The prefix is a code: etcd's Status response and /health have only texts, and `findDiskStall` looks for it there.
-    this.#stall = `disk stalled: a write to the ${file} has been unfinished for ${seconds} s`
+    this.#stall = `${DISK_STALLED}a write to the ${file} has been unfinished for ${seconds} s`
     if (!isDue) return
     this.#reportedTick = this.#ticks
     logger.warn('the disk has stalled', { file, 'oldest-write-seconds': seconds, event: 'slow-disk' })

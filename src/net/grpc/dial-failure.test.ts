@@ -1,5 +1,7 @@
 import t from 'tap'
-import { closedAfterTlsText, connectFailure, handshakeFailure } from './dial-failure.ts'
+import { LookupFailed } from '../../host/index.ts'
+import { CertificateRefused } from '../../trust/index.ts'
+import { closedAfterTlsText, connectFailure, dialCauseOf, handshakeFailure } from './dial-failure.ts'
 
 const failed = (code: string, more: object = {}): Error => Object.assign(new Error('as Node.js says'), { code }, more)
 
@@ -9,10 +11,28 @@ t.test('explains connections that could not be made', async (t) => {
     ['connect EHOSTUNREACH [::1]:1', 'dial tcp [::1]:1: connect: no route to host'],
     ['connect ENOENT /run/a', 'dial unix /run/a: connect: no such file or directory'],
     ['connect EWHATEVER 1.1.1.1:1', 'connect EWHATEVER 1.1.1.1:1'],
-    ['lookup no.example: no such host', 'dial tcp: lookup no.example: no such host'],
     ['something else', 'something else'],
   ] as const) {
-    t.equal(connectFailure(message), expected)
+    t.equal(connectFailure(new Error(message)), expected)
+  }
+  t.equal(
+    connectFailure(new LookupFailed('lookup no.example: no such host')),
+    'dial tcp: lookup no.example: no such host',
+  )
+})
+
+t.test('the cause comes from the kind of the error, whatever its words', async (t) => {
+  for (const [error, expected] of [
+    [failed('ECONNREFUSED'), 'refused'],
+    [new LookupFailed('any words'), 'lookup'],
+    [new CertificateRefused('any words'), 'tls'],
+    [new CertificateRefused('any words', 'revoked'), undefined],
+    [failed('ERR_SSL_TLSV1_ALERT_UNKNOWN_CA'), 'tls'],
+    [failed('EPROTO', { message: 'write EPROTO 00:error:0A00010B:SSL routines:f:wrong version number:a.c:1:' }), 'tls'],
+    [failed('ECONNRESET'), undefined],
+    [new Error('dial tcp: lookup a: tls: x509: words alone'), undefined],
+  ] as const) {
+    t.equal(dialCauseOf(error), expected, error.message)
   }
 })
 

@@ -1,7 +1,8 @@
 // Explains why a member could not be reached, with Go's texts: operators and tools search the log for them.
 
-import { errorCode } from '../../base/index.ts'
-import { type TlsError, alertOf, alertText, opensslErrorText } from '../tls/handshake-text.ts'
+import { LookupFailed } from '../../host/index.ts'
+import { CertificateRefused } from '../../trust/index.ts'
+import { type TlsError, alertOf, alertText, opensslErrorText, opensslReasonOf } from '../tls/handshake-text.ts'
 
 /** Causes of a failed link that a program acts on. `/quorate/journal` reports them as `dialCause`. */
 export type DialCause =
@@ -32,11 +33,13 @@ export class TunnelFailed extends Error {
   }
 }
 
-/** Adds the cause to `text`, which explains `error` in Go's words. Errors of TLS and of lookups have no common code. */
-export function failureOf(error: unknown, text: string): DialFailure {
-  if (errorCode(error) === 'ECONNREFUSED') return { text, cause: 'refused' }
-  if (/\b(?:tls|x509): /.test(text)) return { text, cause: 'tls' }
-  return text.startsWith('dial tcp: lookup ') ? { text, cause: 'lookup' } : { text }
+/** Returns the cause of an error that a lookup, a connection or its TLS handshake has failed with. */
+export function dialCauseOf(error: TlsError): DialCause | undefined {
+  if (error.code === 'ECONNREFUSED') return 'refused'
+  if (error instanceof LookupFailed) return 'lookup'
+  // The remedy for `tls` names the CA files, which do not help against a revocation.
+  if (error instanceof CertificateRefused) return error.fault === 'revoked' ? undefined : 'tls'
+  return error.code?.startsWith('ERR_SSL_') === true || opensslReasonOf(error) !== undefined ? 'tls' : undefined
 }
 
 const SYSTEM: Readonly<Record<string, string>> = {
@@ -64,18 +67,19 @@ export function handshakeFailure(error: TlsError): string {
 export const closedAfterTlsText = (error: TlsError | undefined): string =>
   alertText(/\balert ([a-z ]+)/.exec(error?.message ?? '')?.[1] ?? 'bad certificate')
 
-/** Explains a connection that could not be made, from the message of its error. */
-export function connectFailure(message: string): string {
+/** Explains a connection that could not be made. */
+export function connectFailure(error: Error): string {
+  const { message } = error
   const system = /^connect (E[A-Z]+) (\S+)/.exec(message)
   const text = SYSTEM[system?.[1] ?? '']
   if (system !== null && text !== undefined) {
     return `dial ${system[2]!.startsWith('/') ? 'unix' : 'tcp'} ${system[2]}: ${text}`
   }
-  return message.startsWith('lookup ') ? `dial tcp: ${message}` : message
+  return error instanceof LookupFailed ? `dial tcp: ${message}` : message
 }
 
 /** Explains for the log why an HTTP/1.1 request failed. */
 export const requestFailure = (error: Error): string => {
-  const text = connectFailure(error.message)
+  const text = connectFailure(error)
   return text === error.message ? handshakeFailure(error) : text
 }

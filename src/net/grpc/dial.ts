@@ -16,6 +16,7 @@ import {
 } from '../http2/index.ts'
 import { memberAddresses } from '../name-lookup.ts'
 import { type Sockets, systemSockets } from '../sockets.ts'
+import { opensslReasonOf } from '../tls/handshake-text.ts'
 import { onDistrusted } from '../tls/open-connections.ts'
 import { type PeerDialTls, startPeerTls } from '../tls/peer-tls.ts'
 import {
@@ -24,7 +25,7 @@ import {
   TunnelFailed,
   closedAfterTlsText,
   connectFailure,
-  failureOf,
+  dialCauseOf,
   handshakeFailure,
 } from './dial-failure.ts'
 
@@ -157,9 +158,7 @@ export class Dial {
       if (this.#options.tunnel !== undefined) await this.#options.tunnel.open(socket)
       this.#greet(socket, secure ? await startPeerTls(socket, this.#options.tls!, name) : socket)
     } catch (error) {
-      const text = handshakeFailure(error as Error)
-      if (!text.endsWith('no application protocol')) return this.#onFailed(socket, failureOf(error, text))
-      this.#onFailed(socket, { text: `${text}: ${ONLY_HTTP1}`, cause: 'only-http1' })
+      this.#onFailed(socket, notSecured(error as Error))
     }
   }
 
@@ -214,7 +213,13 @@ export class Dial {
   }
 }
 
-const notConnected = (error: Error): DialFailure => failureOf(error, connectFailure(error.message))
+const notConnected = (error: Error): DialFailure => ({ text: connectFailure(error), cause: dialCauseOf(error) })
+
+function notSecured(error: Error): DialFailure {
+  const text = handshakeFailure(error)
+  const lacksHttp2 = opensslReasonOf(error)?.endsWith('no application protocol') === true
+  return lacksHttp2 ? { text: `${text}: ${ONLY_HTTP1}`, cause: 'only-http1' } : { text, cause: dialCauseOf(error) }
+}
 
 /** Explains the end of a connection. `text` is for one that has closed without an error. */
 function closedBy(error: Error | undefined, text: string): DialFailure {

@@ -9,6 +9,7 @@ import { HandClock } from '#support/env.ts'
 import { IoBatcher } from '../http2/index.ts'
 import { SETTINGS, frame, hex, literal, setting, uint32 } from '#support/net/http2.ts'
 import { framed, realClock, textCodec } from '#support/net.ts'
+import { LookupFailed } from '../../host/index.ts'
 import type { DialOptions } from './dial.ts'
 import { DialedCall } from './dialed-call.ts'
 import { DialedChannel } from './dialed-channel.ts'
@@ -77,7 +78,7 @@ t.test('a failed channel has the cause as a code', async (t) => {
   const port = await listen(t, closed)
   await once(closed.close(), 'close')
   t.equal(await causeAt(dial(port)), 'refused')
-  const addressesOf = () => Promise.reject(new Error('lookup a.invalid: no such host'))
+  const addressesOf = () => Promise.reject(new LookupFailed('any words'))
   t.equal(await causeAt(dial(port, 'a.invalid', { addressesOf })), 'lookup')
   const http1 = await listen(
     t,
@@ -198,7 +199,7 @@ t.test('tries the next address of a name after one that closes, and beside one t
 })
 
 t.test('explains a name without an address, and refuses a secure URL without TLS', async (t) => {
-  const addressesOf = (host: string) => Promise.reject(new Error(`lookup ${host}: no such host`))
+  const addressesOf = (host: string) => Promise.reject(new LookupFailed(`lookup ${host}: no such host`))
   t.equal(await call(dial(1, 'a.invalid', { addressesOf })).ended, '14 dial tcp: lookup a.invalid: no such host')
   t.throws(() => new DialedChannel('https://a.invalid:1', { clock: realClock, batcher }, 1), /no TLS for/)
 })

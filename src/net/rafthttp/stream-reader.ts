@@ -16,7 +16,7 @@ import {
   type DialCause,
   type DialFailure,
   closedAfterTlsText,
-  failureOf,
+  dialCauseOf,
   requestFailure,
 } from '../grpc/dial-failure.ts'
 import { REMOVED_TEXT } from '../peer/handshake.ts'
@@ -120,8 +120,9 @@ export class EtcdStreamReader {
       // A reset right after the TLS handshake counts as a refused certificate: if the member now runs quorate, it
       // refuses without a TLS alert.
       const isRefused = isSecured && !this.#isOpen && error.code === 'ECONNRESET'
-      const { text, cause } = failureOf(error, isRefused ? closedAfterTlsText(undefined) : requestFailure(error))
-      if (isCurrent()) this.#fail(text, cause)
+      if (!isCurrent()) return
+      if (isRefused) this.#fail(closedAfterTlsText(undefined), 'tls')
+      else this.#fail(requestFailure(error), dialCauseOf(error))
     })
     request.on('response', (response) => {
       response.on('error', () => undefined) // 'close' follows

@@ -87,8 +87,11 @@ export function acceptFailure(error: TlsError, socket: TLSSocket | undefined): s
   return FAILURES[code] ?? alertOf(code) ?? opensslErrorText(error)
 }
 
-/** Returns OpenSSL's message without error numbers and source positions. */
-export const opensslErrorText = ({ message, reason }: TlsError): string => {
-  const text = reason ?? /:error:[0-9A-F]+:[^:]*:[^:]*:([^:]+)/.exec(message)?.[1]
-  return text === undefined ? message : `tls: ${text}`
+/** Returns OpenSSL's message without error numbers and source positions; undefined for an error that is not its. */
+export const opensslReasonOf = ({ message, reason }: TlsError): string | undefined =>
+  reason ?? /:error:[0-9A-F]+:[^:]*:[^:]*:([^:]+)/.exec(message)?.[1]
+
+export const opensslErrorText = (error: TlsError): string => {
+  const reason = opensslReasonOf(error)
+  return reason === undefined ? error.message : `tls: ${reason}`
 }

@@ -4,7 +4,7 @@ import { shownArguments } from '../../base/index.ts'
 import { FLAG_GROUPS, type FlagName, isFlagName, flagDefinition } from './flag-table.ts'
 import { quote } from './go-text.ts'
 import { flagHelp, usage } from './help.ts'
-import { type ExitOutcome, exit } from './outcome.ts'
+import { type ExitOutcome, type InvalidValue, exit } from './outcome.ts'
 import { shownValue } from './environment.ts'
 import { type Settings, isBooleanFlag } from './settings.ts'
 import { suggestionFor } from './suggestion.ts'
@@ -37,17 +37,24 @@ export const parseCommandLine = (
       else return refuse(`flag needs an argument: -${name}`)
     }
     const error = settings.setText(name, value)
-    if (error !== undefined) return refuse(badValue(name, shownValue(name, value), error))
+    if (error !== undefined) return refuseValue(name, shownValue(name, value), error)
   }
   return { stray: undefined }
 }
 
-const badValue = (name: FlagName, value: string, error: string): string =>
-  flagDefinition(name).kind === 'bool'
-    ? `invalid boolean value ${quote(value)} for -${name}: ${error}`
-    : `invalid value ${quote(value)} for flag -${name}: ${error}`
+/** Describes an invalid value in the words of Go's flag package. `subject` replaces the name of the flag. */
+export const invalidValueText = ({ flag, isBoolean, value, error }: InvalidValue, subject?: string): string =>
+  isBoolean
+    ? `invalid boolean value ${quote(value)} for ${subject ?? `-${flag}`}: ${error}`
+    : `invalid value ${quote(value)} for ${subject ?? `flag -${flag}`}: ${error}`
 
-const refuse = (message: string, advice = usage()): ExitOutcome => exit(2, { stderr: `${message}\n${advice}` })
+function refuseValue(flag: FlagName, value: string, error: string): ExitOutcome {
+  const invalidValue = { flag, isBoolean: flagDefinition(flag).kind === 'bool', value, error }
+  return refuse(invalidValueText(invalidValue), invalidValue)
+}
+
+const refuse = (reason: string, invalidValue?: InvalidValue): ExitOutcome =>
+  exit(2, { stderr: `${reason}\n${usage()}`, reason, invalidValue })
 
 /**
  * Reports an unknown flag in etcd's words. If a similar flag exists, suggests it and omits the long usage text, which
@@ -56,6 +63,7 @@ const refuse = (message: string, advice = usage()): ExitOutcome => exit(2, { std
 function refuseUnknown(name: string): ExitOutcome {
   const documented = FLAG_GROUPS.flatMap(({ shown, flags }) => (shown ? Object.keys(flags) : []))
   const meant = suggestionFor(name, [...documented, 'config-file', 'version', 'help'])
-  const advice = meant === undefined ? usage() : `Did you mean --${meant}? "etcd --help" lists all flags.\n`
-  return refuse(`flag provided but not defined: -${name}`, advice)
+  const reason = `flag provided but not defined: -${name}`
+  if (meant === undefined) return refuse(reason)
+  return exit(2, { stderr: `${reason}\nDid you mean --${meant}? "etcd --help" lists all flags.\n` })
 }

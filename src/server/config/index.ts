@@ -16,10 +16,11 @@ export {
   urlInequality,
 } from './new-cluster.ts'
 export { MEMORY_BYTES_MIN, parseSize } from './memory-limit.ts'
-export { parseYaml } from './yaml-document.ts'
+export { YAML_FAILURE, parseYaml } from './yaml-document.ts'
 export { BUILD_LINES, COMMAND_SUMMARIES, SERVER_VERSION, flagList } from './help.ts'
 export { suggestionFor } from './suggestion.ts'
 export { UNKNOWN_PLATFORM, loadConfig } from './load-config.ts'
+export { invalidValueText } from './command-line.ts'
 export type { ConfigOutcome, ExitOutcome, DeferredLogLine, RunOutcome } from './outcome.ts'
 export type { LoggingConfig, ServerConfig, TlsFiles } from './server-config.ts'
 export {

@@ -31,6 +31,18 @@ export interface ExitOutcome {
   readonly lines: readonly DeferredLogLine[]
   readonly stderr: string
   readonly stdout: string
+  /** `stderr` without the usage text that follows the error of a flag. */
+  readonly reason: string
+  /** Set if the command line has a value that its flag does not take. */
+  readonly invalidValue: InvalidValue | undefined
+}
+
+export interface InvalidValue {
+  readonly flag: string
+  readonly isBoolean: boolean
+  /** The value, as it may be shown. */
+  readonly value: string
+  readonly error: string
 }
 
 export type ConfigOutcome = RunOutcome | ExitOutcome
@@ -49,4 +61,6 @@ export const exit = (code: number, what: Partial<Omit<ExitOutcome, 'kind' | 'cod
   lines: what.lines ?? [],
   stderr: withoutSecrets(what.stderr ?? ''),
   stdout: what.stdout ?? '',
+  reason: withoutSecrets(what.reason ?? what.stderr ?? ''),
+  invalidValue: what.invalidValue,
 })

@@ -52,13 +52,16 @@ const OCTAL: ScalarTag = {
   },
 }
 
+/** etcd's start of each error of `parseYaml`. */
+export const YAML_FAILURE = 'error converting YAML to JSON: '
+
 /**
  * Parses a YAML file. `isStrict` refuses duplicate keys, of which etcd takes the last. It is for files that etcd never
  * reads, so a merge key (`<<`) overrides no key there, as YAML specifies.
  * Differs: text after the first document is refused. etcd drops it, and with it any TLS settings.
  */
 export function parseYaml(bytes: Uint8Array, { isStrict = false } = {}): ParseResult<YamlFile> {
-  const failure = (why: string) => parseFailure(`error converting YAML to JSON: ${why}`)
+  const failure = (why: string) => parseFailure(YAML_FAILURE + why)
   const text = decodeYaml(bytes)
   if (!text.ok) return failure(`yaml: ${text.error}`)
   try {

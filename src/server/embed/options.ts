@@ -2,11 +2,12 @@
 
 import { withoutSecrets } from '../../base/index.ts'
 import {
-  type ConfigOutcome,
+  type ExitOutcome,
   type RunOutcome,
   type ServerConfig,
   UNKNOWN_PLATFORM,
   optionsToArguments,
+  invalidValueText,
   loadConfig,
   optionName,
 } from '../config/index.ts'
@@ -47,7 +48,7 @@ export const embeddedConfig = ({ logger, signal: _, port, ...flags }: EtcdOption
 export function checkedConfig(flags: FlagOptions, written: FlagOptions, others: readonly string[]): RunOutcome {
   const platform = { ...UNKNOWN_PLATFORM, nodeVersion: process.version, os: goOs(), arch: goArch() }
   const outcome = loadConfig(optionsToArguments({ ...flags }, others), {}, noFile, platform)
-  if (outcome.kind === 'exit') throw new OptionRefused(withOptionName(refusalText(outcome), { ...written }))
+  if (outcome.kind === 'exit') throw new OptionRefused(refusalText(outcome, { ...written }))
   return outcome
 }
 
@@ -65,21 +66,22 @@ const noFile = (): never => {
   throw new Error('an embedded server reads no configuration file')
 }
 
-/** Returns the error message. Only the first line of `stderr` counts: the rest is the usage text. */
-const refusalText = ({ lines, stderr }: Extract<ConfigOutcome, { kind: 'exit' }>): string => {
+type Options = Readonly<Record<string, unknown>>
+
+/** Returns the error message, with the name of the option instead of that of its flag. */
+const refusalText = ({ lines, reason, invalidValue }: ExitOutcome, options: Options): string => {
+  if (invalidValue !== undefined)
+    return withoutSecrets(firstLine(invalidValueText(invalidValue, `option ${optionName(invalidValue.flag)}`)))
   const last = lines.at(-1)
   const error = last?.fields['error']
-  return withoutSecrets(typeof error === 'string' ? error : (last?.message ?? stderr.split('\n', 1)[0]!))
+  const message = typeof error === 'string' ? error : (last?.message ?? firstLine(reason))
+  return withOptionName(withoutSecrets(message), options)
 }
 
-/** Matches the error of Go's flag package: `invalid value "x" for flag -max-txn-ops: parse error`. */
-const INVALID_VALUE = /^(invalid (?:boolean )?value "(?:[^"\\]|\\.)*" for )(?:flag )?-([a-z0-9-]+)(?=: )/
+const firstLine = (text: string): string => text.split('\n', 1)[0]!
 
-/** Adds the option's name to a message of etcd that names only the flag or the value. */
-const withOptionName = (message: string, options: Readonly<Record<string, unknown>>): string => {
-  if (INVALID_VALUE.test(message)) {
-    return message.replace(INVALID_VALUE, (_, start: string, flag: string) => `${start}option ${optionName(flag)}`)
-  }
+/** Adds the option's name to a message of etcd that names only the value. */
+const withOptionName = (message: string, options: Options): string => {
   if (message.includes('--')) return message
   const hasValue = (value: unknown): boolean => message.includes(JSON.stringify(String(value)))
   const [name] = Object.entries(options).find(([, value]) => [value].flat().some(hasValue)) ?? []

@@ -1,4 +1,5 @@
-import { Code, type Status } from '../../env/index.ts'
+import type { Status } from '../../env/index.ts'
+import { limitExceeded } from '../../proto/index.ts'
 import type { LimitLevels } from './rules.ts'
 
 /** A limit counts as reached for this long after a refusal, since a client may back off. */
@@ -28,8 +29,7 @@ export class Limit {
     this.resource = resource
     this.levels = levels
     this.used = used
-    const message = `etcdserver: limit "${rule}" exceeded: at most ${levels.hard} ${resource.replaceAll('-', ' ')}`
-    this.#refusal = { code: Code.resourceExhausted, message }
+    this.#refusal = limitExceeded(rule, { hard: levels.hard, resource })
   }
 
   get isRate(): boolean {

@@ -17,7 +17,7 @@ import {
   quote,
 } from '../../base/index.ts'
 import { CLIENT_TEXT_MAX, type ClientName } from '../../telemetry/activity/index.ts'
-import { parseSize, parseYaml } from '../config/index.ts'
+import { YAML_FAILURE, parseSize, parseYaml } from '../config/index.ts'
 
 /** Maximum number of rules for clients, because every call is compared with each of them. */
 export const CLIENT_RULES_MAX = 64
@@ -77,7 +77,7 @@ export function parseRules(bytes: Uint8Array): ParseResult<Rules> {
 
 function rulesIn(bytes: Uint8Array): ParseResult<Rules> {
   const document = parseYaml(bytes, { isStrict: true })
-  if (!document.ok) return parseFailure(document.error.replace(/^error converting YAML to JSON: /, ''))
+  if (!document.ok) return parseFailure(document.error.replace(YAML_FAILURE, ''))
   const { content } = document.value
   if (content !== null && !(content instanceof Map))
     return parseFailure('the file must map the name of each rule to its fields')

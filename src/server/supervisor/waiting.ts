@@ -2,6 +2,7 @@
 
 import { errorCode, errorText } from '../../base/index.ts'
 import { getFromMember } from '../../net/index.ts'
+import { UNKNOWN_CA } from '../../trust/index.ts'
 import type { Certificates } from './certificates.ts'
 import type { Log, Wait } from './log.ts'
 import { type Address, clientUrlOf, peerUrlOf } from './topology.ts'
@@ -12,8 +13,7 @@ const PATIENCE_MS = 2000
 const REPEAT_MS = 30_000
 /** Errors that suggest that a member distrusts our certificate: it closes the connection right after the handshake. */
 const REFUSED_US = /^(?:ECONNRESET|EPIPE|ERR_SSL_.*ALERT.*)$/
-/** The words of Go and of OpenSSL. */
-const UNKNOWN_CA = /unknown authority|unable to (?:verify|get)|self-signed/
+const OPENSSL_UNKNOWN_CA = /unable to (?:verify|get)|self-signed/
 
 /** The leader does not promote a new member while that needs the vote of one that is down. */
 const REMOVE_FIRST = 'if one of these is gone for good, remove it first, with `quorate member remove ID`'
@@ -34,7 +34,7 @@ export async function probeReadiness(
     const { status } = await get(clientUrlOf(address), '/readyz')
     return status === 200 ? undefined : NOT_READY
   } catch (error) {
-    if (UNKNOWN_CA.test(errorText(error))) return OTHER_SECRET
+    if (errorText(error).includes(UNKNOWN_CA) || OPENSSL_UNKNOWN_CA.test(errorText(error))) return OTHER_SECRET
     if (REFUSED_US.test(errorCode(error) ?? ''))
       return 'closes the connection; it may lack the first secret of this instance'
     // Without a quorum, `/readyz` takes longer than the probe, and a member that has just started responds only to its

@@ -55,9 +55,9 @@ function planText(dataDir: string, { isInUse, steps, warnings }: StartForecast):
 }
 
 /** Returns the reason why the server would exit with these flags. */
-function exitReason({ earlyLines, lines, stderr }: ExitOutcome): string {
+function exitReason({ earlyLines, lines, reason }: ExitOutcome): string {
   const last = [...earlyLines, ...lines].findLast(({ level }) => level !== 'info')
-  if (last === undefined) return stderr.replace(/\nUsage:.*/s, '').trimEnd() || 'these flags start no server'
+  if (last === undefined) return reason.trimEnd() || 'these flags start no server'
   const { error } = last.fields
   return typeof error === 'string' ? error : last.message
 }

@@ -2,6 +2,7 @@
 
 import { errorText, isTlsDowngrade } from '../../../base/index.ts'
 import {
+  type ConnectFailure,
   Endpoints,
   type EndpointsOptions,
   GrpcLink,
@@ -76,8 +77,18 @@ export const withholdsCredentials = (
   urls.every((url) => isTlsDowngrade(url, given, tls !== undefined))
 
 export function linkTo(endpoint: string, connection: CliConnectionOptions): GrpcLink {
-  const explain = (reason: string, error?: Error) => explainDialError(reason, error, endpoint, connection.tls)
-  const resolver = createTargetResolver({ addresses: (host) => systemResolver.addresses(host), clock: systemClock })
+  // grpc-js passes on only the text of a failed lookup, so note that text to recognize it.
+  let lookupText: string | undefined
+  const addresses = (host: string): Promise<string[]> =>
+    systemResolver.addresses(host).catch((error: unknown) => {
+      lookupText = errorText(error)
+      throw error
+    })
+  const explain = (reason: string, error?: Error): ConnectFailure =>
+    lookupText !== undefined && reason.includes(lookupText)
+      ? { text: reason, cause: 'lookup' }
+      : explainDialError(reason, error, endpoint, connection.tls)
+  const resolver = createTargetResolver({ addresses, clock: systemClock })
   try {
     return new GrpcLink({ ...connection, endpoint, resolver, defaultCas: 'system', explain })
   } catch (cause) {

@@ -31,8 +31,8 @@ export interface MemberFailure {
   readonly suspectsTls: boolean
 }
 
-/** The words of the system, and those of Go for a failed lookup, for an address at which no server is. */
-const NO_SERVER = /ECONNREFUSED|ENETUNREACH|ENOENT|ENOTFOUND|\blookup /
+/** The system's codes for an address at which no server is. */
+const NO_SERVER = /ECONNREFUSED|ENETUNREACH|ENOENT|ENOTFOUND/
 
 /** Runs `ask` at one of `urls`, with as many attempts as there are URLs. Never rejects. */
 export const callMemberAt = async <T>(
@@ -63,7 +63,7 @@ function failureOf(error: unknown): MemberFailure {
   const has = (cause: ConnectFailure['cause']): boolean => failures.some((each) => each.cause === cause)
   const isOtherMember = error instanceof OtherMemberAnswers
   const suspectsTls = has('closed without TLS')
-  const leadsNowhere = NO_SERVER.test(text) || suspectsTls || has('closed')
+  const leadsNowhere = NO_SERVER.test(text) || has('lookup') || suspectsTls || has('closed')
   return {
     kind: 'failed',
     reason: sanitizeForTerminal(text),
@@ -71,8 +71,7 @@ function failureOf(error: unknown): MemberFailure {
     isOtherMember,
     // An address without an answer may be the right one, of a member that is frozen.
     isWrongAddress: isOtherMember || (leadsNowhere && !has('no answer')),
-    blamesCertificate:
-      /\bx509: /.test(text) || failures[0]?.cause === 'certificate' || failures[0]?.cause === 'expired',
+    blamesCertificate: has('untrusted') || failures[0]?.cause === 'certificate' || failures[0]?.cause === 'expired',
     hasExpiredCertificate: has('expired'),
     suspectsTls,
   }

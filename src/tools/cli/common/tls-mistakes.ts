@@ -11,12 +11,12 @@ const CLOSED =
 const NOT_TLS = /wrong version number|packet length too long/
 /** Alerts with which a server refuses the client's certificate, or its absence. */
 const CLIENT_REFUSED = /alert (?:.*certificate|unknown ca|handshake failure|decrypt error)/
-const UNKNOWN_CA = /unknown authority|self.signed|unable to (?:verify|get .*issuer)/
-const OTHER_NAME = /certificate is valid for|certificate is not valid for any|cannot validate certificate for|altnames/
+const UNKNOWN_CA = /self.signed|unable to (?:verify|get .*issuer)/
+const OTHER_NAME = /altnames/
 
 /**
- * Adds a remedy to the `reason` of a failed connection, which has the words of Node.js, grpc-js, OpenSSL or Go. A reason
- * unrelated to TLS is returned unchanged. `error` is the one behind the reason, if it is known.
+ * Adds a remedy to the `reason` of a failed connection, which has the words of Node.js, grpc-js or OpenSSL, or those of
+ * `error`, the one behind it, if that is known. A reason unrelated to TLS is returned unchanged.
  */
 export function explainDialError(
   reason: string,
@@ -39,7 +39,8 @@ export function explainDialError(
   if (NOT_TLS.test(reason)) return { text: `the server does not use TLS: ${plain}` }
   if (/before secure TLS connection/.test(reason))
     return { text: `the server closed the connection; if it has no TLS, ${plain}`, cause: 'closed' }
-  const server = error instanceof CertificateRefused ? error.outOfDate : undefined
+  const refusal = error instanceof CertificateRefused ? error : undefined
+  const server = refusal?.outOfDate
   const isRefused = server !== undefined || CLIENT_REFUSED.test(reason) || CLOSED.test(reason)
   // Check the client's certificate as well as the server's: certificates that were made together expire together.
   const invalid = [
@@ -59,12 +60,13 @@ export function explainDialError(
       : 'the server requires a client certificate: give --cert and --key'
     return { text, cause: 'certificate' }
   }
-  if (UNKNOWN_CA.test(reason))
-    return {
-      text: `${reason}: ${tls?.ca === undefined ? "give the server's CA with --cacert" : "--cacert lacks the server's CA"}`,
-    }
-  if (OTHER_NAME.test(reason))
-    return { text: `${reason}: --endpoints must use a name or address of the server's certificate` }
+  if (refusal?.fault === 'unknown CA' || UNKNOWN_CA.test(reason)) {
+    const remedy = tls?.ca === undefined ? "give the server's CA with --cacert" : "--cacert lacks the server's CA"
+    return { text: `${reason}: ${remedy}`, cause: 'untrusted' }
+  }
+  if (refusal?.fault === 'other name' || OTHER_NAME.test(reason))
+    return { text: `${reason}: --endpoints must use a name or address of the server's certificate`, cause: 'untrusted' }
+  if (refusal !== undefined) return { text: reason, cause: 'untrusted' }
   if (!CLOSED.test(reason)) return { text: reason }
   // With TLS 1.3 the server checks the client after the handshake, and a reset may overtake its alert.
   const remedy = hasCert

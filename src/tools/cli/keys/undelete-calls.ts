@@ -3,7 +3,15 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { type LeaseId, NO_LEASE, SerialQueue } from '../../../base/index.ts'
 import { hasCode, etcdErrorMessage } from '../../../client/index.ts'
-import { decodeKeyValue, errors, etcdserverpb as pb, messageOf, type mvccpb, quoratepb } from '../../../proto/index.ts'
+import {
+  decodeKeyValue,
+  errors,
+  etcdserverpb as pb,
+  exceededLimitOf,
+  messageOf,
+  type mvccpb,
+  quoratepb,
+} from '../../../proto/index.ts'
 import { sanitizeForTerminal } from '../common/format.ts'
 import { CommandFailed } from '../common/run.ts'
 import type { KeyCommandClient } from './key-command-client.ts'
@@ -19,8 +27,6 @@ const GROUP_PATIENCE_MS = 2000
 /** Number of a key's revisions to request at once, which is the most that a member lists. */
 const REVISIONS_MAX = 1000
 const LEASES_MAX = 10_000
-/** Matches the errors that are worth a retry. A rate limit of 0 is excluded, since it never admits a request. */
-const THROTTLED = /^etcdserver: (?:too many requests|limit ".*" exceeded: at most (?!0 ).* per second)/
 const REFUSALS = ['INVALID_ARGUMENT', 'PERMISSION_DENIED', 'RESOURCE_EXHAUSTED'] as const
 
 export type Put = Pick<mvccpb.KeyValue, 'key' | 'value' | 'lease'>
@@ -163,4 +169,10 @@ export class RetryingCalls {
   }
 }
 
-const isThrottled = (error: unknown): boolean => THROTTLED.test(etcdErrorMessage(error))
+/** Tells whether an error is worth a retry. A rate limit of 0 is not, since it never admits a request. */
+function isThrottled(error: unknown): boolean {
+  const message = etcdErrorMessage(error)
+  const limit = exceededLimitOf(message)
+  if (limit === undefined) return message.startsWith(errors.tooManyRequests.message)
+  return limit.hard > 0 && limit.resource.endsWith('-per-second')
+}
