@@ -14,7 +14,7 @@
 // A crash before `install` has ended leaves the order at the log's end, and the store's applied index tells whether it
 // was raised. Rejected: building a second store, which needs time and disk space in proportion to the data.
 
-import { EMPTY_BYTES, hexId, term } from '../../base/index.ts'
+import { EMPTY_BYTES, hexId, parseFields, term } from '../../base/index.ts'
 import {
   NO_TOKENS,
   StateMachine,
@@ -33,7 +33,6 @@ import type { KnownCluster } from './formation/known-cluster.ts'
 
 /** Bytes of changes after which they are written to the store. */
 const BATCH_BYTES = 4 * 1024 * 1024
-const AMOUNT = /,"bumpRevision":(\d+)\}$/
 
 export interface JumpParts {
   readonly backend: Backend
@@ -51,7 +50,7 @@ export const jumpOrder = (self: MemberRecord, amount: number): raftpb.ConfChange
   messageOf(raftpb.ConfChange, {
     type: raftpb.ConfChangeType.ConfChangeUpdateNode,
     nodeId: self.id,
-    context: Buffer.from(`${encodeMemberJson(self).slice(0, -1)},"bumpRevision":${amount}}`),
+    context: Buffer.from(encodeMemberJson({ ...self, bumpRevision: amount })),
   })
 
 /** Returns the amount of a jump that was ordered and is not finished; 0 without one. */
@@ -59,7 +58,8 @@ export function pendingJump({ recovered: { entries, hardState } }: OpenedMemberL
   const last = entries.at(-1)
   if (last?.type !== raftpb.EntryType.EntryConfChange || last.index > hardState.commit) return 0
   const { id, context } = raftpb.ConfChangeCodec.decode(last.data, 0, last.data.length)
-  return id === 0n ? Number(AMOUNT.exec(Buffer.from(context).toString())?.[1] ?? 0) : 0
+  const { bumpRevision } = parseFields(Buffer.from(context).toString())
+  return id === 0n && typeof bumpRevision === 'number' ? bumpRevision : 0
 }
 
 /** Carries out a pending jump, and returns the log after it. `state` must not be used afterwards, but loaded again. */
