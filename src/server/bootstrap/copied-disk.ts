@@ -2,7 +2,7 @@
 // run on a copy: it would remove the original member from its cluster. The data is the same in both cases, so only the
 // flags can tell them apart. In doubt, the member counts as moved.
 
-import { hexId } from '../../base/index.ts'
+import { type MemberId, hexId } from '../../base/index.ts'
 import { computeMemberId } from '../../proto/index.ts'
 import { type ServerConfig, urlTexts } from '../config/index.ts'
 import type { ReplacementRecord } from './replacement-record.ts'
@@ -33,24 +33,38 @@ export function configuredCluster(config: ServerConfig): ConfiguredCluster | und
   }
 }
 
-/**
- * Returns an error if the replacement must not go ahead, because the data directory looks like a copy: the flags name
- * neither the old member's URLs nor any other member of its cluster.
- */
+/** The member to which the data belongs, as its cluster lists it. */
+interface DataOwner {
+  readonly id: MemberId
+  readonly peerUrls: readonly string[]
+  /** Peer URLs of the other members. */
+  readonly otherUrls: readonly string[]
+  /** Undefined if they are unknown. */
+  readonly otherNames: readonly string[] | undefined
+}
+
+/** Tells whether the flags name neither the owner's URLs nor any other member of its cluster. */
+export function looksLikeCopy(
+  { ownUrls, token, names, urls }: ConfiguredCluster,
+  { id, peerUrls, otherUrls, otherNames }: DataOwner,
+): boolean {
+  // After `member update`, the flags may still have the member's original URLs. Those still yield its ID, and the names
+  // of the other members still match.
+  const isOwn = peerUrls.some((url) => ownUrls.includes(url)) || computeMemberId(ownUrls, token) === id
+  const namesOther = otherNames?.some((name) => names.includes(name)) ?? names.length > 1
+  return !isOwn && !namesOther && !otherUrls.some((url) => urls.includes(url))
+}
+
+/** Returns an error if the replacement must not go ahead, because the data directory looks like a copy. */
 export function copiedDiskError(
   configured: ConfiguredCluster | undefined,
   { oldId, peerUrls, others, otherNames }: ReplacementRecord,
 ): Error | undefined {
-  if (configured === undefined) return undefined
-  const { ownUrls, token, names, urls } = configured
-  // After `member update`, the flags may still have the member's original URLs. Those still yield its ID, and the names
-  // of the other members still match.
-  const isOwn = peerUrls.some((url) => ownUrls.includes(url)) || computeMemberId(ownUrls, token) === oldId
-  const namesOther = otherNames?.some((name) => names.includes(name)) ?? names.length > 1
-  if (isOwn || namesOther || others.some((other) => other.urls.some((url) => urls.includes(url)))) return undefined
+  const owner = { id: oldId, peerUrls, otherUrls: others.flatMap(({ urls }) => urls), otherNames }
+  if (configured === undefined || !looksLikeCopy(configured, owner)) return undefined
   return new Error(
     `this data directory looks like a copy: it belongs to member ${hexId(oldId)} at ${peerUrls.join()}, but this process ` +
-      `advertises ${ownUrls.join()}, and its --initial-cluster has no other member of that cluster. Self-healing would ` +
+      `advertises ${configured.ownUrls.join()}, and its --initial-cluster has no other member of that cluster. Self-healing would ` +
       'remove the original. For a separate cluster, restore a snapshot into empty directories, with a new ' +
       '--initial-cluster-token. If the member itself has moved here, add the other members to --initial-cluster ' +
       '(docs/operating/lost-majority.md#a-copy-on-another-machine)',

@@ -5,9 +5,9 @@ import { type MemberId, hexId } from '../../base/index.ts'
 import type { FileSystem } from '../../env/index.ts'
 import { type MemberRecord, computeMemberId } from '../../proto/index.ts'
 import { type ServerConfig, urlTexts } from '../config/index.ts'
-import { configuredCluster, copiedDiskError } from './copied-disk.ts'
+import { configuredCluster, looksLikeCopy } from './copied-disk.ts'
 import { type PeerHttpGet, fetchClusterWithId } from './existing-cluster.ts'
-import { MEMBER_LIST_TIMEOUT_MS, newReplacementRecord, otherPeerUrls, ownMembership } from './replace/replace.ts'
+import { MEMBER_LIST_TIMEOUT_MS, otherPeerUrls, ownMembership } from './replace/replace.ts'
 
 /**
  * Returns the running voters that are a quorum, with this member or without it; none if there is no such quorum. It
@@ -50,15 +50,27 @@ export async function runningQuorum(
     if ((running.length === 0 && !isTaken) || 2 * votes <= voters.length) continue
     // The cluster may have replaced this member, and list its URL under another ID.
     if (!isTaken && isOriginal(own.id, self === undefined ? members : [self], config)) return running
-    // A copy on another machine is forced in order to get a separate cluster. It must not take the original's place,
-    // or its witness. A replacement has the name of the member that it replaces, so that name tells nothing.
-    const others = members.map((each) => (each.name === config.name ? { ...each, name: '' } : each))
-    const removed = { id: own.id, name: config.name, peerUrls: [], isLearner: false }
-    const record = newReplacementRecord('lost', own.id, own.clusterId, self ? members : [...others, removed], 0)
-    const isCopy = config.witnessUrl === '' && copiedDiskError(configuredCluster(config), record) !== undefined
-    return isCopy ? [] : 'may be a copy'
+    return isSeparateCopy(own.id, members, config) ? [] : 'may be a copy'
   }
   return []
+}
+
+/**
+ * Tells whether this process is a copy of member `id` that is forced in order to get a separate cluster. It must not
+ * take the original's place, or its witness.
+ */
+function isSeparateCopy(id: MemberId, members: readonly MemberRecord[], config: ServerConfig): boolean {
+  const configured = configuredCluster(config)
+  if (configured === undefined || config.witnessUrl !== '') return false
+  const self = members.find((member) => member.id === id)
+  const others = members.filter((member) => member !== self)
+  return looksLikeCopy(configured, {
+    id,
+    peerUrls: self?.peerUrls ?? [],
+    otherUrls: others.flatMap(({ peerUrls }) => peerUrls),
+    // A replacement has the name of the member that it replaces, so that name tells nothing.
+    otherNames: others.map(({ name }) => (self === undefined && name === config.name ? '' : name)),
+  })
 }
 
 /** Tells whether this process has a URL of `listed`, or the URLs that member `id` had before any `member update`. */
