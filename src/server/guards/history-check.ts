@@ -1,19 +1,8 @@
 // Keeps a running member apart from members of other histories, and ends it if its own cluster has taken the place of
-// an older one (docs/internals/membership.md#origins).
+// an older one (docs/internals/membership.md#origins). It gathers the facts for history-verdict.ts, and acts on the
+// verdict.
 //
-// Two members with names compare them. A member without one has data of etcd or an earlier release, so only a peer
-// whose history is dated can be a newer cluster in its place. That peer therefore decides, once it has served:
-//
-//   the other member   counts as one of this history if
-//   has a name         the names are equal
-//   has not served     always
-//   has served         this log reaches its commit index, and shows that it has served here. It then takes the name
-//   makes no claim     this member or a third one knows that it has served here. It runs etcd or 0.11.0
-//
-// The third test fails once a new cluster has outgrown the old one. So a cluster in which no member has a dated name
-// calls itself `EARLIER_HISTORY`, as soon as all its members run a release that can say so.
-//
-// The handshake refuses what it can. `#hears` drops the messages of members that it could not judge.
+// The handshake refuses what it can. `guard` drops the messages of members that it could not judge.
 //
 // A refusal is cheap, since the next dial is judged anew. Ending the member is not, so that needs a linearizable read:
 // a member that merely lags has seen less than its cluster too.
@@ -28,15 +17,24 @@ import {
   type Origin,
   hexId,
   isDated,
-  namesDiffer,
   originsDiffer,
-  parseHistoryName,
-  parseUnnamedIndex,
 } from '../../base/index.ts'
 import type { Logger, PeerReceiver } from '../../env/index.ts'
 import type { Member } from '../../member/index.ts'
 import type { HistoryJudge, HistoryVerdict, PeerOrigin } from '../../net/index.ts'
 import type { MemberRecord, raftpb } from '../../proto/index.ts'
+import {
+  type Claim,
+  type HistoryFacts,
+  type MemberFacts,
+  NO_CLAIM,
+  beganWithoutPeer,
+  isEarlierHistory,
+  isPlain,
+  judge,
+  mayHaveDisplaced,
+  parseClaim,
+} from './history-verdict.ts'
 
 /** Number of remembered senders beyond which those outside the member list are forgotten. */
 const SENDERS_MAX = 256
@@ -52,20 +50,14 @@ export interface HistoryCheckParts {
   onDisplaced(): Promise<void>
 }
 
-/** Tells whether a handshake can judge the claim at any time: it is a name, or its member has nothing to mix in. */
-const isPlain = (claim: string | undefined): boolean =>
-  parseHistoryName(claim) !== undefined || parseUnnamedIndex(claim) === 0
-
 export class HistoryCheck implements HistoryJudge {
   readonly #parts: HistoryCheckParts
   /** The claim in each member's last accepted handshake. */
-  readonly #claims = new Map<MemberId, string>()
+  readonly #claims = new Map<MemberId, Claim>()
   /** Members that count as members of this history, so that their Raft messages need no further check. */
   readonly #cleared = new Set<MemberId>()
   /** The check of the last doubtful member that was met: each listed one, and under NO_MEMBER one stranger. */
-  readonly #met = new Map<MemberId, () => Promise<void>>()
-  /** Keys of `#met` whose check is under way. */
-  readonly #checking = new Set<MemberId>()
+  readonly #doubts = new Map<MemberId, { check: () => Promise<void>; isRunning: boolean }>()
 
   constructor(parts: HistoryCheckParts) {
     this.#parts = parts
@@ -83,49 +75,40 @@ export class HistoryCheck implements HistoryJudge {
   }
 
   acceptsQuery(claim: string): boolean {
-    // No handshake precedes a query, so its sender has not judged this member. It could order it to rebuild itself.
-    if (isDated(parseHistoryName(claim)) && parseUnnamedIndex(this.claim)) return false
-    return this.judge(claim) !== 'other'
+    return judge(this.#facts(NO_MEMBER, parseClaim(claim))).acceptsQuery
   }
 
-  /** Without `from`, the sender need not be a member yet, as when it asks to replace its old ID. */
-  judge(claim: string, from?: MemberId): HistoryVerdict {
-    const { id, cluster } = this.#parts.member()
-    const { name } = this
-    if (namesDiffer(name, parseHistoryName(claim))) return 'other'
-    const index = parseUnnamedIndex(claim) ?? 0
-    // A member that has yet to serve is still copying the log, and knows too little to doubt another.
-    if (index === 0 || !isDated(name) || !this.#hasServed(id)) return 'compatible'
-    return index <= cluster.logExtent.lastIndex && (from === undefined || this.#hasServed(from)) ? 'vouched' : 'other'
+  judge(claim: string, from: MemberId): HistoryVerdict {
+    return judge(this.#facts(from, parseClaim(claim))).link
   }
 
-  onAccepted(from: MemberId, claim: string): void {
+  onAccepted(from: MemberId, text: string): void {
     if (this.#claims.size > SENDERS_MAX) for (const id of this.#claims.keys()) if (!this.#isListed(id)) this.#forget(id)
+    const claim = parseClaim(text)
     if (isPlain(claim)) this.#cleared.add(from)
     // The member has restarted with other data, or as another program.
-    else if (isPlain(this.#claims.get(from))) this.#cleared.delete(from)
+    else if (isPlain(this.#claimOf(from))) this.#cleared.delete(from)
     this.#claims.set(from, claim)
     this.#nameIfEarlier()
   }
 
-  adopt(claim: string): void {
-    const name = parseHistoryName(claim)
-    if (name !== undefined) this.#parts.member().cluster.history.adopt(name)
+  adopt(text: string): void {
+    const claim = parseClaim(text)
+    if (claim.kind === 'named') this.#parts.member().cluster.history.adopt(claim.name)
   }
 
   /** Called when a link was refused with `id`, or with the member that answers at its URL. */
   onOtherOrigin(id: MemberId, { origin, history }: PeerOrigin): void {
     // That member's list must confirm nobody in `#examine`. A working member with the same ID is cleared again at once.
     this.#cleared.delete(id)
-    const isOtherState = originsDiffer(this.#parts.origin, origin)
-    if (!isOtherState && !isDated(this.name)) return
-    this.#meet(id, () => this.#endIfDisplacing(id, () => isOtherState || this.judge(history, id) === 'other'))
+    if (originsDiffer(this.#parts.origin, origin)) this.#doubt(id, () => this.#endIfDisplacing(id, () => true))
+    else if (isDated(this.name)) this.#doubtClaim(id, parseClaim(history))
   }
 
   /** Checks the members that were met during the start again. Call it before the first client is served. */
   async settle(): Promise<void> {
     this.#nameIfEarlier()
-    await Promise.all([...this.#met.values()].map((check) => check()))
+    await Promise.all([...this.#doubts.values()].map(({ check }) => check()))
   }
 
   /** Wraps `receiver`, so that it gets no messages from a member of an older history that no handshake has refused. */
@@ -139,42 +122,52 @@ export class HistoryCheck implements HistoryJudge {
     }
   }
 
-  #nameIfEarlier(): void {
-    if (!parseUnnamedIndex(this.claim)) return
-    const { id: self, state } = this.#parts.member()
-    const isUndated = (claim = ''): boolean => claim.startsWith('0-') || Boolean(parseUnnamedIndex(claim))
-    if (state.membership.members().every(({ id }) => id === self || isUndated(this.#claims.get(id))))
-      this.adopt(EARLIER_HISTORY)
-  }
+  // --- Effects ---
 
-  /** Decides on the messages of a member that has served without a name, or makes no claim. */
   #hears(id: MemberId): boolean {
-    const { id: self, leader } = this.#parts.member()
-    const claim = this.#claims.get(id) ?? ''
-    if (isPlain(claim)) return this.#clear(id)
-    if (!this.#hasServed(self)) {
-      // This member cannot judge yet. If its leader may be beginning a new history, the other waits for that moment.
-      // A member that has joined does not wait: as a learner it would never forget a leader that has gone.
-      const mayBegin = this.#isInitial(self) && (this.name === undefined || isDated(this.name))
-      return !(mayBegin && (leader === self || isPlain(this.#claims.get(leader)))) && this.#clear(id)
+    const facts = this.#facts(id)
+    switch (judge(facts).messages) {
+      case 'hear':
+        // A stranger is judged again at its next message, so that strangers take no memory.
+        if (this.#isListed(id)) this.#cleared.add(id)
+        return true
+      case 'wait':
+        return false
+      case 'examine':
+        this.#doubt(id, () => this.#examine(id))
+        return false
+      case 'other':
+        this.#doubtClaim(id, facts.peer.claim)
+        return false
+      case 'stranger':
+        this.#doubt(id, () => this.#endIfDisplacing(id, () => true))
+        return false
     }
-    const isAlone = this.#parts.origin === 'empty' && !this.#isListed(id) && this.#isMissing(id)
-    if (!isAlone && (!isDated(this.name) || (claim === '' ? this.#hasServed(id) : this.judge(claim, id) !== 'other')))
-      return this.#clear(id)
-    const isOther = (): boolean => isAlone || this.judge(claim, id) === 'other'
-    this.#meet(id, () => (isAlone || claim !== '' ? this.#endIfDisplacing(id, isOther) : this.#examine(id)))
-    return false
   }
 
-  /** Returns true. A stranger is judged again at its next message, so that strangers take no memory. */
-  #clear(id: MemberId): true {
-    if (this.#isListed(id)) this.#cleared.add(id)
-    return true
+  #nameIfEarlier(): void {
+    const { id: self, cluster } = this.#parts.member()
+    const others = this.#listedIds().flatMap((id) => (id === self ? [] : this.#claimOf(id)))
+    if (isEarlierHistory(parseClaim(this.claim), others)) cluster.history.adopt(EARLIER_HISTORY)
   }
 
   #forget(id: MemberId): void {
     this.#claims.delete(id)
     this.#cleared.delete(id)
+  }
+
+  /** Runs `check`, unless one for that member is under way, and keeps it for `settle`. */
+  #doubt(id: MemberId, check: () => Promise<void>): void {
+    const doubt = this.#doubts.getOrInsert(this.#isListed(id) ? id : NO_MEMBER, { check, isRunning: false })
+    doubt.check = check
+    if (doubt.isRunning) return
+    doubt.isRunning = true
+    void check().finally(() => (doubt.isRunning = false))
+  }
+
+  /** The claim is judged again after the read, since this member may have lagged. */
+  #doubtClaim(id: MemberId, claim: Claim): void {
+    this.#doubt(id, () => this.#endIfDisplacing(id, () => judge(this.#facts(id, claim)).link === 'other'))
   }
 
   /**
@@ -184,12 +177,9 @@ export class HistoryCheck implements HistoryJudge {
   async #examine(id: MemberId): Promise<void> {
     const hasServedAt = async (at: MemberId): Promise<boolean | undefined> =>
       (await this.#parts.membersAt(at))?.some((each) => each.id === id && each.clientUrls.length > 0)
-    const listed = this.#parts
-      .member()
-      .state.membership.members()
-      .map((member) => member.id)
+    const listed = this.#listedIds()
     // A member that was replaced in its own cluster has an ID that this one does not know, but its old URL.
-    const places = this.#isListed(id) ? [id] : listed.filter((each) => this.#isMissing(each))
+    const places = this.#isListed(id) ? [id] : listed.filter((each) => beganWithoutPeer(this.#facts(each)))
     const answers = await Promise.all(places.map(hasServedAt))
     const confirms = (): Promise<unknown[]> =>
       Promise.all(listed.filter((each) => this.#cleared.has(each)).map(hasServedAt))
@@ -204,38 +194,44 @@ export class HistoryCheck implements HistoryJudge {
     await this.#endIfDisplacing(place, () => !this.#hasServed(id))
   }
 
-  #meet(id: MemberId, check: () => Promise<void>): void {
-    const key = this.#isListed(id) ? id : NO_MEMBER
-    this.#met.set(key, check)
-    if (this.#checking.has(key)) return
-    this.#checking.add(key)
-    void check().finally(() => this.#checking.delete(key))
-  }
-
   async #endIfDisplacing(id: MemberId, isOther: () => boolean): Promise<void> {
-    const [member, wasListed] = [this.#parts.member(), this.#isListed(id)]
-    if (this.#parts.origin !== 'empty' || !this.#isMissing(id) || !(await member.hasCaughtUp(Infinity))) return
+    const wasListed = this.#isListed(id)
+    if (!mayHaveDisplaced(this.#facts(id)) || !(await this.#parts.member().hasCaughtUp(Infinity))) return
     // A stranger that is listed after the read is a new member of this cluster.
-    if (this.#isListed(id) === wasListed && this.#isMissing(id) && isOther()) await this.#parts.onDisplaced()
+    if (this.#isListed(id) === wasListed && mayHaveDisplaced(this.#facts(id)) && isOther())
+      await this.#parts.onDisplaced()
   }
 
-  /**
-   * Tells whether this cluster began without `id`: that initial voter has never served in it, or the cluster has always had one
-   * member. Any other member of another history may be a forgotten machine of a cluster that was recreated on purpose.
-   */
-  #isMissing(id: MemberId): boolean {
-    const { id: self, state } = this.#parts.member()
+  // --- Facts ---
+
+  #facts(id: MemberId, claim = this.#claimOf(id)): HistoryFacts {
+    const { id: self, leader, cluster, state } = this.#parts.member()
     const { membership } = state
-    if (id === self || this.#hasServed(id)) return false
-    // A later member may have been added at the URL of a forgotten machine.
-    if (this.#isListed(id)) return this.#isInitial(id)
-    return membership.members().length === 1 && this.#isListed(self) && membership.removedIds().length === 0
+    return {
+      origin: this.#parts.origin,
+      lastIndex: cluster.logExtent.lastIndex,
+      wasAlwaysSingle:
+        membership.members().length === 1 && this.#isListed(self) && membership.removedIds().length === 0,
+      leader: leader === self ? 'self' : this.#claimOf(leader),
+      self: this.#memberFacts(self, parseClaim(this.claim)),
+      peer: this.#memberFacts(id, claim),
+      isOwnId: id === self,
+    }
   }
 
-  /** Tells whether a member that has not served is an initial voter: no other one has a name by then. */
-  #isInitial(id: MemberId): boolean {
+  #memberFacts(id: MemberId, claim: Claim): MemberFacts {
     const listed = this.#parts.member().state.membership.get(id)
-    return listed !== undefined && !listed.isLearner && listed.name !== ''
+    const listing = listed === undefined ? 'unlisted' : listed.isLearner || listed.name === '' ? 'added' : 'initial'
+    return { claim, listing, hasServed: this.#hasServed(id) }
+  }
+
+  #claimOf(id: MemberId): Claim {
+    return this.#claims.get(id) ?? NO_CLAIM
+  }
+
+  #listedIds(): MemberId[] {
+    const { membership } = this.#parts.member().state
+    return membership.members().map(({ id }) => id)
   }
 
   #isListed(id: MemberId): boolean {
