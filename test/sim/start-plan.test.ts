@@ -4,13 +4,8 @@
 import t from 'tap'
 import { FileLocked } from '#src/env/index.ts'
 import { simulateStartSteps } from '#src/server/forecast.ts'
-import {
-  FLAG_ORDER,
-  type StartSettings,
-  type StepResults,
-  type StartStep,
-  writesEncryptedData,
-} from '#src/server/bootstrap/plan.ts'
+import { FLAG_ORDER, type StartSettings, type StepResults, type StartStep } from '#src/server/bootstrap/plan.ts'
+import { writesEncryptedData } from '#src/server/bootstrap/steps/table.ts'
 import type { DirectorySurvey } from '#src/server/bootstrap/survey.ts'
 import { DATABASES, LOGS, PLAIN_FLAGS, STORES, recordOf } from '#support/server/bootstrap.ts'
 

@@ -2,8 +2,9 @@
 import { EMPTY_BYTES, equalBytes } from '#src/base/index.ts'
 import { type BackendDirectories, type FileSystem, type StoreDirectory, silentLogger } from '#src/env/index.ts'
 import type { EtcdDirectory } from '#src/server/import/index.ts'
-import { type DiskParts, runDiskStep } from '#src/server/bootstrap/disk-steps.ts'
-import { type DiskStep, type StartSettings, nextStep } from '#src/server/bootstrap/plan.ts'
+import type { DiskParts } from '#src/server/bootstrap/data-dir.ts'
+import { type DiskStep, type StartSettings, plannedStep } from '#src/server/bootstrap/plan.ts'
+import { runDiskStep } from '#src/server/bootstrap/steps/disk.ts'
 import { surveyDirectory } from '#src/server/bootstrap/survey.ts'
 import { NO_ROW_TOTALS, type LeafRow } from '#src/storage/index.ts'
 
@@ -47,7 +48,7 @@ export async function runDiskSteps(
   }
   for (let isImported = false; ;) {
     const survey = await surveyDirectory(directory, { fs, encryption: undefined, surveyStore })
-    const step = nextStep(settings, survey, { isImported })
+    const step = plannedStep(settings, survey, { isImported })
     if (step.kind === 'refuse') throw step.error
     if (step.kind === 'open' || step.kind === 'bootstrap') return
     await runDiskStep(step as DiskStep, survey, directory, parts)

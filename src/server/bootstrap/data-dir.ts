@@ -1,14 +1,28 @@
 // Storage of a member's state: a directory on a disk (disk-data-dir.ts), or memory.
 
-import { type HistoryClaim, type Index, type Origin, invariant } from '../../base/index.ts'
+import type { HistoryClaim, Index, Origin } from '../../base/index.ts'
 import type { BackendDirectories, FileSystem, LogProvider } from '../../env/index.ts'
-import type { IncomingDatabaseFile, HeldVersionStorage, HistoryStorage } from '../../member/index.ts'
+import type {
+  IncomingDatabaseFile,
+  HeldVersionStorage,
+  HistoryStorage,
+  LogHasEntriesAfter,
+} from '../../member/index.ts'
+import type { MemberEncryption } from '../../storage/encryption/index.ts'
 import type { DiskSpace } from '../disk/disk-space.ts'
 import type { StateStorage } from '../environment.ts'
+import type { ImportParts } from '../import/index.ts'
 import type { Resources } from '../resources.ts'
-import type { StepSpaceEstimate } from './disk-steps.ts'
-import type { DiskStep, StartStep } from './plan.ts'
 import { EMPTY_DIRECTORY, type DirectorySurvey } from './survey.ts'
+
+/** The means of the start-up steps that work on the directory. */
+export interface DiskParts extends Omit<ImportParts, 'serverVersion'> {
+  /** Set if encryption at rest is on. `fs` is then the encrypting file system. */
+  readonly encryption: MemberEncryption | undefined
+  readonly logReaches: LogHasEntriesAfter
+  /** etcd's database stays in `member/snap` after an import. */
+  readonly keepsDatabase: boolean
+}
 
 export interface DataDir {
   /** False if the data is only in memory, where no other program can read it, and no later process finds it. */
@@ -19,6 +33,8 @@ export interface DataDir {
   readonly stores: BackendDirectories
   /** Tracks the free disk space and the reserve files; undefined if the data is in memory. */
   readonly space: DiskSpace | undefined
+  /** Undefined if the data is in memory. */
+  readonly disk: DiskParts | undefined
   /** Begins to receive a snapshot from an etcd member. Undefined for an in-memory member, which has no etcd peers. */
   readonly receiveDatabase: (() => Promise<IncomingDatabaseFile>) | undefined
   /** The state from which the cluster began, empty or restored. Set by `survey`, and when a log is created. */
@@ -34,17 +50,11 @@ export interface DataDir {
   prepare(): Promise<void>
   hasLog(): Promise<boolean>
   survey(): Promise<DirectorySurvey>
-  /** Returns the disk space that a start-up step needs, and the free space. Undefined if the need is negligible. */
-  needs(
-    step: StartStep,
-    survey: DirectorySurvey,
-  ): Promise<(StepSpaceEstimate & { readonly freeBytes: number }) | undefined>
   /**
    * Makes etcd and releases without encryption refuse the directory of an encrypted member. Call it before a step that
-   * writes encrypted data (`writesEncryptedData` in plan.ts).
+   * writes encrypted data (`writesData` in steps/row.ts).
    */
   guard(): Promise<void>
-  change(step: DiskStep, survey: DirectorySurvey): Promise<void>
 
   /** Tells whether the log is complete from the index to its end. */
   logReaches(from: Index): Promise<boolean>
@@ -64,6 +74,7 @@ export const memoryDataDir = (fs: FileSystem, { stores, log }: StateStorage): Da
   fs,
   stores,
   space: undefined,
+  disk: undefined,
   receiveDatabase: undefined,
   origin: 'unknown',
   history: undefined,
@@ -72,9 +83,7 @@ export const memoryDataDir = (fs: FileSystem, { stores, log }: StateStorage): Da
   prepare: nothing,
   hasLog: () => log.exists(),
   survey: async () => ({ ...EMPTY_DIRECTORY, log: (await log.exists()) ? 'present' : 'missing' }),
-  needs: nothing,
   guard: nothing,
-  change: async ({ kind }) => invariant(false, 'memory needs no step %', kind),
   logReaches: () => log.exists(),
   log: () => log,
   watchKeys: nothing,

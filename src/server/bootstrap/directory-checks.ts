@@ -68,7 +68,7 @@ export async function prepareDataDir(config: ServerConfig, parts: DataDirParts):
  * there, but quorate's store is in `member/store` and would not use that disk.
  */
 export async function isSnapOnOtherDisk(
-  { memberDir, snapDir }: ServerConfig,
+  { memberDir, snapDir }: Pick<ServerConfig, 'memberDir' | 'snapDir'>,
   { directories }: Pick<DataDirParts, 'directories'>,
 ): Promise<boolean> {
   // Ignore an inaccessible directory here: another check of the start reports it, with etcd's message.

@@ -56,10 +56,8 @@ import {
 import { DiskSpace } from '../disk/disk-space.ts'
 import type { ServerEnvironment } from '../environment.ts'
 import type { Resources } from '../resources.ts'
-import type { DataDir } from './data-dir.ts'
-import { isSnapOnOtherDisk, linksToLiveDirectories, prepareDataDir } from './directory-checks.ts'
-import { type DiskParts, estimateStepSpace, runDiskStep } from './disk-steps.ts'
-import type { DiskStep, StartStep } from './plan.ts'
+import type { DataDir, DiskParts } from './data-dir.ts'
+import { linksToLiveDirectories, prepareDataDir } from './directory-checks.ts'
 import { type DirectorySurvey, surveyDirectory } from './survey.ts'
 
 const LOCK_RETRY_MS = 100
@@ -186,18 +184,8 @@ export class DiskDataDir implements DataDir {
     return survey
   }
 
-  async needs(step: StartStep, survey: DirectorySurvey): ReturnType<DataDir['needs']> {
-    const isApart = step.kind === 'import' && (await isSnapOnOtherDisk(this.#config, this.#env))
-    const needs = await estimateStepSpace(step, survey, this.#config, this.#diskParts(), isApart)
-    return needs && { ...needs, freeBytes: await this.#env.directories.freeBytes(needs.path) }
-  }
-
   async guard(): Promise<void> {
     await this.#encryption?.guard()
-  }
-
-  change(step: DiskStep, survey: DirectorySurvey): Promise<void> {
-    return runDiskStep(step, survey, this.#config, this.#diskParts())
   }
 
   async logReaches(from: Index): Promise<boolean> {
@@ -246,7 +234,7 @@ export class DiskDataDir implements DataDir {
     return openVersionMark(this.fs, this.#config.memberDir)
   }
 
-  #diskParts(): DiskParts {
+  get disk(): DiskParts {
     const { onProgress, indexes } = this.#options
     return {
       fs: this.fs,

@@ -1,6 +1,6 @@
 // Chooses the next step of a member's start-up (docs/internals/membership.md). It is a pure function of the flags, the
 // state of the data directory (the "survey"), and the results of earlier steps. The rules are tried in the order of
-// `RULES`, and the first that returns a step wins.
+// `RULES`, and the first that returns a step wins. steps/table.ts has what each step does.
 
 import { createHash } from 'node:crypto'
 import { type ServerConfig, urlTexts } from '../config/index.ts'
@@ -113,15 +113,18 @@ export type DiskStep =
         | 'encrypt'
     }
 
-export type StartStep =
-  | DiskStep
-  /** Steps that ask other members. */
+/** Steps that ask other members, or act on their response. */
+export type ClusterStep =
   | { readonly kind: 'check quorum' | 'check membership' | 'bootstrap' | 'join' | 'find cluster' }
   | { readonly kind: 'begin replacement'; readonly corruption: Error }
   | { readonly kind: 'replace'; readonly record: ReplacementRecord }
   /** Moves the member's old data away. `record` is undefined if the data is only the log of a failed bootstrap. */
   | { readonly kind: 'set data aside'; readonly record: ReplacementRecord | undefined }
   | { readonly kind: 'restore'; readonly start: FirstStart & { readonly kind: 'new' } }
+
+export type Step =
+  | DiskStep
+  | ClusterStep
   /**
    * Opens the data; the last step. `start` is undefined for an ordinary restart. With `orders`, a new cluster is
    * forced, and files of these names are then written.
@@ -131,35 +134,14 @@ export type StartStep =
       readonly start: FirstStart | undefined
       readonly orders: readonly string[]
     }
+
+export type StartStep =
+  | Step
   /**
    * Ends the start with `error`. `remedy` is omitted if the error includes one. `isRepeat` means that the
    * data is corrupt again soon after a replacement.
    */
   | { readonly kind: 'refuse'; readonly error: Error; readonly remedy?: string; readonly isRepeat?: boolean }
-
-/**
- * Returns the facts that follow from the success of a step. Its callers, run.ts and ../forecast.ts, add the facts that
- * depend on the responses of other members.
- */
-export function resultsAfterStep({ kind }: StartStep): StepResults {
-  switch (kind) {
-    case 'check quorum':
-      return { hasQuorum: false }
-    case 'check membership':
-    case 'find cluster':
-      return { isMember: true }
-    case 'set data aside':
-      return { corruption: undefined, start: undefined, isBootstrapLost: false, isRestored: false }
-    case 'import':
-      return { isImported: true, corruption: undefined }
-    case 'encrypt':
-      return { isEncrypted: true }
-    case 'restore':
-      return { isRestored: true, isEncrypted: true }
-    default:
-      return {}
-  }
-}
 
 /** The settings as the rules see them. A flag that was used before has no effect on any of them. */
 interface RuleSettings extends StartSettings {
@@ -186,7 +168,8 @@ const RULES: readonly Rule[] = [
   firstStart,
 ]
 
-export function nextStep(flags: StartSettings, survey: DirectorySurvey, results: StepResults = {}): StartStep {
+/** Returns the next step, except that `nextStep` in steps/table.ts may put `create keyring` before it. */
+export function plannedStep(flags: StartSettings, survey: DirectorySurvey, results: StepResults): StartStep {
   const orders = [flags.forceOrder ?? [], flags.forceNewCluster ? FLAG_ORDER : []]
     .flat()
     .filter((name) => !survey.orders.includes(name))
@@ -194,17 +177,8 @@ export function nextStep(flags: StartSettings, survey: DirectorySurvey, results:
   let step: StartStep | undefined
   for (const rule of RULES) step ??= rule(settings, survey, results)
   const start = joinOf(settings, survey) ?? results.start ?? unfinishedJoin(settings, survey)
-  step ??= { kind: 'open', start, orders }
-  // The keyring comes as late as possible, so that a start which is refused or waits leaves a plain member plain.
-  return settings.hasKeys && survey.keyring === 'missing' && writesEncryptedData(settings, step)
-    ? { kind: 'create keyring' }
-    : step
+  return step ?? { kind: 'open', start, orders }
 }
-
-/** Tells whether a step writes data that must be encrypted, if the member has encryption keys. */
-export const writesEncryptedData = ({ restores }: Pick<StartSettings, 'restores'>, { kind }: StartStep): boolean =>
-  ['import', 'finish import', 'encrypt', 'restore', 'open'].includes(kind) ||
-  (restores && (kind === 'find cluster' || kind === 'bootstrap'))
 
 /** Tells whether the member looks for its cluster by itself. */
 export const findsClusterAutomatically = ({
