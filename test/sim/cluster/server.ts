@@ -9,6 +9,7 @@ import { type ConfigOutcome, type ServerConfig, loadConfig } from '#src/server/c
 import { MemoryBudget, Server, type ServerEnvironment } from '#src/server/index.ts'
 import { MetricsRegistry } from '#src/telemetry/metrics/index.ts'
 import { SimFileSystem } from '../../support/sim-file-system.ts'
+import { LeftOpen } from '../server/left-open.ts'
 
 const GIB = 2 ** 30
 
@@ -54,22 +55,25 @@ export function createServer(name: string, host: Host, settings: ServerSettings)
   })
   if (settings.cacheBytes !== undefined) Object.assign(memory.shares, { row_cache: settings.cacheBytes })
   const random = seededRandom(1)
+  const leftOpen = new LeftOpen({
+    ...host,
+    fs: new SimFileSystem({ random }),
+    directories: {
+      inspect: missing,
+      probe: missing,
+      freeBytes: missing,
+      disk: missing,
+      files: missing,
+      closeToOthers: missing,
+      hold: missing,
+    },
+  })
   return new Promise((resolve, reject) => {
     let state: MemberParts
     const server = new Server(config, {
-      ...host,
+      ...leftOpen.env,
       memory,
       random,
-      fs: new SimFileSystem({ random }),
-      directories: {
-        inspect: missing,
-        probe: missing,
-        freeBytes: missing,
-        disk: missing,
-        files: missing,
-        closeToOthers: missing,
-        hold: missing,
-      },
       busyPoll: { begin: () => undefined, end: () => undefined },
       lookup: async (hostname) => hostname,
       resolver: { addresses: missing, services: missing },
@@ -89,6 +93,7 @@ export function createServer(name: string, host: Host, settings: ServerSettings)
           }),
       },
     })
+    leftOpen.check(server, (text) => assert.fail(`${name} ${text}`))
     const opening = server.open()
     opening.catch(reject)
   })

@@ -14,6 +14,7 @@ import { Ballast } from './ballast.ts'
 import { WITNESS } from './bucket.ts'
 import { DATA_DIR, Disks, USUAL_WAL_DIR, WAL_DIR } from './disks.ts'
 import { besideForeignFiles } from './foreign-files.ts'
+import { LeftOpen } from './left-open.ts'
 import { checkSentEntries } from './sent-entries.ts'
 import { shrinkBudget, shrinkOptions } from './shrunk.ts'
 import type { World } from './world.ts'
@@ -266,11 +267,13 @@ export class Machine {
     const logger = this.#logger(clock, (text) => (remedy = `; remedy: ${text}`))
     const exit = (cause: string): void => this.#end(process, cause + remedy)
     clock.onUncaught = (error) => exit(`uncaught: ${error instanceof Error ? error.stack : String(error)}`)
-    const host = this.#host(clock)
+    const host = { ...this.#host(clock), logger }
     const limits = { availableBytes: 4 * GIB, heapLimitBytes: scenario.heapBytes, share: 1, residentBytes: () => 0 }
     let memory: MemoryBudget
+    let leftOpen: LeftOpen<typeof host>
     const follow = (opened: Promise<void>): void => {
       const server = runner.server!
+      leftOpen.check(server, (text) => world.violate('leak', `${this.name} ${text}`))
       this.process = Object.assign(process, { server, memory, ballast: new Ballast(memory) })
       opened.then(
         () => {
@@ -289,7 +292,7 @@ export class Machine {
     }
     const runner: ServerRunner = new ServerRunner(loaded.config, {
       environment: (config) => ({
-        ...host,
+        ...(leftOpen = new LeftOpen(host)).env,
         memory: (memory = shrinkBudget(world.scenario, new MemoryBudget(config, { ...limits, source: 'machine' }))),
         memberHooks: {
           adjust: (parts, options) => [
@@ -302,7 +305,6 @@ export class Machine {
           },
         },
         metrics: (this.#metrics = new MetricsRegistry()),
-        logger,
         onFatal: (error) => exit(textOf(error)),
         onRemoved: () => void runner.close().finally(() => exit('removed')),
       }),
