@@ -20,32 +20,24 @@ import { HANG_MS, waitFor, within } from '../../support/wait.ts'
 import { Workbench } from '../../support/workbench.ts'
 import { type Case, makeCases } from './cases.ts'
 
-/** Cases that OpenSSL may admit under a trusted root although etcd refuses them, with their words in the manual. */
-export const ADMITTED_BY_OPENSSL: Readonly<Record<string, string>> = {
-  'root without basic constraints': 'a root without basic constraints',
-  'critical nsCertType': 'critical extensions',
-  'constraint of another kind': 'critical extensions',
-  'negative serial number': 'negative serial numbers',
-  'wildcard over an excluded name': 'a wildcard that covers an excluded name',
-  'required policy that is missing': 'unmet policy constraints',
-  'CA with Ed448': 'Ed448',
-  'intermediate with secp256k1': 'secp256k1',
-  'RSA-PSS with a long salt': 'RSA-PSS',
-  'SHA-1': 'SHA-1',
-  'mapped address under an IPv6 constraint': 'an IPv4-mapped address under IPv6 constraints',
-  ...Object.fromEntries(
-    [
-      ...['repeated policy', 'URI with a final dot', 'URI with a bad port', 'address as URI constraint'],
-      ...[
-        'relative name of a revocation list',
-        'intermediate with a compressed point',
-        'unused certificate with secp256k1',
-      ],
-    ].map((name) => [name, 'keys and extensions that Go cannot parse']),
-  ),
-}
+/**
+ * Cases that OpenSSL may admit under a trusted root although etcd refuses them. docs/reference/compatibility.md lists
+ * these differences, and the next.
+ */
+const ADMITTED_BY_OPENSSL = [
+  ...['root without basic constraints', 'critical nsCertType', 'constraint of another kind', 'negative serial number'],
+  ...['wildcard over an excluded name', 'mapped address under an IPv6 constraint', 'required policy that is missing'],
+  ...['CA with Ed448', 'intermediate with secp256k1', 'RSA-PSS with a long salt', 'SHA-1'],
+  // Go cannot parse these.
+  ...['repeated policy', 'URI with a final dot', 'URI with a bad port', 'address as URI constraint'],
+  ...[
+    'relative name of a revocation list',
+    'intermediate with a compressed point',
+    'unused certificate with secp256k1',
+  ],
+]
 /** Cases that only Go's rules could admit, and that quorate refuses. */
-export const REFUSED: Readonly<Record<string, string>> = { 'required policy': 'policy constraints or policy mappings' }
+const REFUSED = ['required policy']
 /** Cases that etcd admits everywhere. A fault of the generator must not make both refuse them. */
 const ADMITTED = [
   ...['plain', 'intermediate', 'cross-signed root', 'cross-signed intermediate', 'second CA of one name'],
@@ -173,7 +165,9 @@ export function compareVerdicts(t: Test, dials: 'all cases' | 'main cases'): voi
       const compare = (where: string, ours: readonly boolean[], theirs: readonly boolean[]): void => {
         const cases = where.includes('dials') ? servers : clients
         const isListed = (name: string, isAdmitted: boolean): boolean =>
-          isAdmitted ? trust === 'roots' && name in ADMITTED_BY_OPENSSL : trust === 'issuers' && name in REFUSED
+          isAdmitted
+            ? trust === 'roots' && ADMITTED_BY_OPENSSL.includes(name)
+            : trust === 'issuers' && REFUSED.includes(name)
         // Differs: etcd dials a revoked peer.
         const isRevokedPeer = (name: string): boolean => where === 'a member dials' && name.startsWith('revoked')
         const differing = cases.flatMap(({ name }, i) =>
