@@ -175,10 +175,12 @@ t.test('events and lists have the bytes that were written', { skip: missingOpens
     traced: () => new Caller(m3.endpoint),
     proxied: () => new Caller(proxy.endpoint),
   }
-  const watchers = new Map<string, { hasPrevious: boolean; events: Promise<string[]> }>()
+  // Each wait for an event has a time limit, so none begins before the last write. Until then the clients collect what
+  // their connections deliver.
+  const watchers = new Map<string, { hasPrevious: boolean; next: () => Promise<readonly SeenEvent[]> }>()
   const watch = async (way: keyof typeof dials, pace: string, hasPrevious = true): Promise<Stream<WatchResponse>> => {
     const stream = await workbench.own(dials[way]()).watch('', { ...RANGE, prev_kv: hasPrevious })
-    watchers.set(`${way}, ${pace}`, { hasPrevious, events: readEvents(async () => (await stream.next())!.events) })
+    watchers.set(`${way}, ${pace}`, { hasPrevious, next: async () => (await stream.next())!.events })
     return stream
   }
   const ways = Object.keys(dials) as (keyof typeof dials)[]
@@ -186,11 +188,8 @@ t.test('events and lists have the bytes that were written', { skip: missingOpens
   await watch('plain', 'without previous values', false)
   const slow = await watch('TLS', 'slow')
   const blocked = [await watch('plain', 'blocked'), await watch('TLS', 'blocked')]
-  watchers.set('JSON gateway', { hasPrevious: true, events: readEvents(await watchOverHttp(m1.clientUrl)) })
-  watchers.set('WebSocket', {
-    hasPrevious: true,
-    events: readEvents(await watchOverWebSocket(workbench, m1.clientUrl)),
-  })
+  watchers.set('JSON gateway', { hasPrevious: true, next: await watchOverHttp(m1.clientUrl) })
+  watchers.set('WebSocket', { hasPrevious: true, next: await watchOverWebSocket(workbench, m1.clientUrl) })
 
   for (const stream of blocked) stream.pause()
   const pace = (): void => (changes.length % 100 < 50 ? slow.pause() : slow.resume())
@@ -199,8 +198,8 @@ t.test('events and lists have the bytes that were written', { skip: missingOpens
   await write(m1.client, [{ key: END, value: nextValue() }])
   for (const stream of [slow, ...blocked]) stream.resume()
 
-  for (const [name, { hasPrevious, events }] of watchers)
-    t.same(await events, replay(Infinity, hasPrevious).events, name)
+  for (const [name, { hasPrevious, next }] of watchers)
+    t.same(await readEvents(next), replay(Infinity, hasPrevious).events, name)
   t.equal(lists.length, (WRITERS * WRITES_EACH) / LIST_EVERY)
   t.same(
     lists.map(({ pairs }) => pairs),
