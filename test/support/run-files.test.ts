@@ -1,6 +1,4 @@
 // Tests the runner: a broken file fails with its reason, and does not affect other files.
-//
-// Runs: release
 import { symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -20,7 +18,7 @@ interface Runner {
 }
 const { Runner } = (await import(
   pathToFileURL(join(repositoryRoot, 'scripts/test/run-files.mjs')).href
-)) as unknown as { Runner: new (options: { timeoutMs: number }) => Runner }
+)) as unknown as { Runner: new (options: { timeoutMs: number; env?: object }) => Runner }
 
 const TIMEOUT_MS = 600_000
 const GOOD = "t.test('adds', async (t) => t.equal(1 + 1, 2))"
@@ -31,7 +29,7 @@ const FILES: Record<string, [lines: string, passed: number, failed: number, expe
   'with a failure': [`${GOOD}\nt.test('fails', async (t) => t.equal(1, 2))`, 1, 1, /not ok 2 - fails/],
   'without a test': ['export const nothing = 1', 0, 1, /^/],
   'that throws while it is imported': ["throw new Error('no luck')", 0, 1, /no luck/],
-  'with an import that does not exist': ["import './absent.js'", 0, 1, /absent\.js/],
+  'with an import that does not exist': ["import './absent.ts'", 0, 1, /absent\.ts/],
   'that exits the process': [`${GOOD}\nprocess.exit(0)`, 0, 1, /before the tests finished/],
   'that throws after its last test': [
     `t.teardown(() => setTimeout(() => { throw new Error('late') }, 20))\n${GOOD}`,
@@ -51,7 +49,7 @@ const FILES: Record<string, [lines: string, passed: number, failed: number, expe
     1,
     /thrown in a test: Error: stray/,
   ],
-  'that fails in compiled code': [
+  'that fails in a module of TypeScript': [
     `import { within } from '${new URL('wait.ts', import.meta.url).href}'\nt.test('waits', () => within('it', 1, new Promise(() => {})))`,
     0,
     1,
@@ -76,7 +74,7 @@ const directory = workbench.directory()
 writeFileSync(join(directory, 'package.json'), '{ "type": "module" }')
 symlinkSync(join(repositoryRoot, 'node_modules'), join(directory, 'node_modules'))
 const fileOf = (name: string, lines: string): { path: string } => {
-  const path = join(directory, `${name.replaceAll(' ', '-')}.test.js`)
+  const path = join(directory, `${name.replaceAll(' ', '-')}.test.ts`)
   writeFileSync(path, `import t from 'tap'\n${lines}\n`)
   return { path }
 }
@@ -102,15 +100,16 @@ t.test('an uncaught error fails a file that has a process of its own', async (t)
   }
 })
 
-t.test('a file that hangs is killed, and the next one runs', async (t) => {
-  for (const isShared of [true, false]) {
-    const runner = workbench.own(new Runner({ timeoutMs: 1000 }))
-    const { counts, output } = await runner.run(fileOf('hanging', 'for (;;);'), { isShared })
-    t.equal(counts.failed, 1, output)
+t.test('a process that hangs is killed', async (t) => {
+  // It hangs before it loads tap, whose own limit would otherwise end a slow import. A loop would burn CPU time.
+  const hang = join(directory, 'hang.cjs')
+  writeFileSync(hang, 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)')
+  const env = { NODE_OPTIONS: `--require ${JSON.stringify(hang)}` }
+  const file = fileOf('hanging', GOOD)
+  const run = (isShared: boolean) => workbench.own(new Runner({ timeoutMs: 1000, env })).run(file, { isShared })
+  for (const { counts, output } of await Promise.all([true, false].map(run))) {
+    t.same(counts, { passed: 0, failed: 1, skipped: 0 }, output)
     t.match(output, /did not end within 1 s/)
-    await runner.close()
-    const next = workbench.own(new Runner({ timeoutMs: TIMEOUT_MS }))
-    t.same((await next.run(fileOf('next', GOOD), { isShared })).counts, { passed: 1, failed: 0, skipped: 0 })
   }
 })
 
@@ -118,12 +117,15 @@ t.test(
   'the CPU time of a file includes its children',
   { skip: process.platform !== 'linux' && 'no /proc' },
   async (t) => {
-    const spin = 'while (process.cpuUsage().user < 1e6) for (let i = 0; i < 1e6; i++);'
-    const lines = `import { execFileSync } from 'node:child_process'\nexecFileSync(process.execPath, ['-e', '${spin}'])`
+    const lines = `
+      import { execFileSync } from 'node:child_process'
+      execFileSync(process.execPath, ['-e', 'while (process.cpuUsage().user < 4e5) for (let i = 0; i < 1e6; i++);'])
+      t.test('spins', async (t) => t.pass('own ' + (process.cpuUsage().user + process.cpuUsage().system) / 1e6))`
     for (const isShared of [true, false]) {
       const runner = workbench.own(new Runner({ timeoutMs: TIMEOUT_MS }))
-      const { cpuSeconds } = await runner.run(fileOf('busy', `${lines}\n${GOOD}`), { isShared })
-      t.ok(cpuSeconds >= 1, `${cpuSeconds} s`)
+      const { cpuSeconds, output } = await runner.run(fileOf('busy', lines), { isShared })
+      const ownSeconds = Number(/ own (\S+)/.exec(output)?.[1])
+      t.ok(cpuSeconds >= ownSeconds + 0.25, `${cpuSeconds} s, of which ${ownSeconds} s are its own`)
     }
   },
 )
