@@ -108,3 +108,11 @@ t.test('a received store to which an earlier release has applied entries is corr
   t.equal(appliedIndexOf(backend), 0)
   t.ok(directories.steps.some((step) => step.endsWith('aside')))
 })
+
+t.test('a received store is closed when the disk refuses to complete it', async (t) => {
+  const { directories, parts } = await world({ store: appliedRows(index(7), 1), 'store.next': receivedRows(9) })
+  const opened = await openNewestStore(parts)
+  directories.sync = () => Promise.reject(new Error('no space left'))
+  await rejects(t, catchUpStore(parts, opened, { index: index(9), term: term(1) }), { message: 'no space left' })
+  t.equal(directories.steps.at(-1), 'close store.next')
+})

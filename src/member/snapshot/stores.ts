@@ -198,8 +198,14 @@ export async function catchUpStore(
     await opened.backend.close()
     throw new SnapshotLost(applied, snapshot.index)
   }
-  await completeStore(directories, received)
-  await discardStore(directories, opened)
+  try {
+    await completeStore(directories, received)
+    await discardStore(directories, opened)
+  } catch (error) {
+    // The caller knows only `opened`. The lock of this store would refuse the next start in the same process.
+    await received.backend.close()
+    throw error
+  }
   return received
 }
 
