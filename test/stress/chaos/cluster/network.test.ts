@@ -1,8 +1,11 @@
 // The proxied network: identifies dialers, and applies a link's condition in each direction.
+//
+// Runs: gate
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
 import t from 'tap'
 import { seededRandom } from '#support/base.ts'
 import { matches } from '#support/match.ts'
+import { freePort } from '../../../support/ports.ts'
 import { waitFor } from '../../../support/wait.ts'
 import { Network } from './network.ts'
 import { inodeOf } from './socket-owner.ts'
@@ -88,7 +91,7 @@ t.test('open links transfer bytes and ends', async (t) => {
 t.test('refuses a process that is not a member', async (t) => {
   const network = new Network(seededRandom(1), () => new Map([['a', process.ppid]]))
   t.teardown(() => network.close())
-  const near = listen(connect(await network.add('b', 9), '127.0.0.1'))
+  const near = listen(connect(await network.add('b', await freePort()), '127.0.0.1'))
   await waitFor('refusal', () => near.over)
   t.equal(network.identified, 0)
 })
@@ -183,8 +186,7 @@ t.test('closed links reset existing connections and refuse new ones', async (t) 
 t.test('a member that does not listen refuses connections', async (t) => {
   const network = new Network(seededRandom(1), () => new Map([['a', process.pid]]))
   t.teardown(() => network.close())
-  // No process listens on the discard port here.
-  const near = listen(connect(await network.add('b', 9), '127.0.0.1'))
+  const near = listen(connect(await network.add('b', await freePort()), '127.0.0.1'))
   await waitFor('refusal', () => near.over)
   t.equal(network.identified, 1)
 })

@@ -1,6 +1,4 @@
 // A member whose key index outgrows its memory: it refuses new keys, restarts, and lets an operator free memory.
-//
-// Runs: alone
 import { join } from 'node:path'
 import t from 'tap'
 import { eventHistoryOf } from '#src/api/ui/journal.ts'
@@ -8,7 +6,7 @@ import type { PageModel } from '#src/api/ui/page-model.ts'
 import { problemsOf } from '#src/api/ui/problems.ts'
 import { matches } from '#support/match.ts'
 import { cleanEnvironment } from '../../support/child.ts'
-import { Cluster } from '../../support/cluster.ts'
+import { Cluster, STEADY_LEADER } from '../../support/cluster.ts'
 import { GrpcClient } from '../../support/grpc-client.ts'
 import { MemoryGroup } from '../../support/memory-group.ts'
 import type { DeleteRangeResponse, RangeResponse } from '../../support/messages.ts'
@@ -17,6 +15,7 @@ import { waitFor } from '../../support/wait.ts'
 import { Workbench } from '../../support/workbench.ts'
 
 const RESOURCE_EXHAUSTED = 8
+const SELDOM = { intervalMs: 250 }
 /** Long keys fill the index with few requests. */
 const keyOf = (i: number): Buffer => Buffer.from(`key/${i}/`.padEnd(4000, 'x'))
 
@@ -94,41 +93,36 @@ await t.test('a member without room for two indexes installs a snapshot in the s
   const workbench = new Workbench()
   const group = new MemoryGroup(256 * 1024 * 1024)
   t.teardown(() => workbench.close().then(() => group.close()))
-  const flags = ['--snapshot-count=10', '--snapshot-catchup-entries=2', '--election-timeout=3000']
+  const flags = ['--snapshot-count=10', '--snapshot-catchup-entries=2', ...STEADY_LEADER]
   let isLimited = false
   const cluster = await Cluster.start({
     kind: 'quorate',
-    size: 3,
+    size: 1,
     directory: workbench.directory(),
     flags,
     spawn: (path, args) => (isLimited ? workbench.spawn(...group.command(path, args)) : workbench.spawn(path, args)),
   })
   workbench.own(cluster)
   const leader = await cluster.leader()
-  const lagging = cluster.members.find((member) => member !== leader)!
+  for (let keys = 0; keys < 14_000; keys += 100) {
+    const success = Array.from({ length: 100 }, (_, i) => ({ request_put: { key: keyOf(keys + i) } }))
+    await leader.client.call('KV/Txn', { success })
+  }
+  // A learner can be absent without a third member.
+  const lagging = await cluster.join(leader, [leader], true)
   const countAt = async (): Promise<number> => {
-    const all = { key: Buffer.from('key/'), range_end: Buffer.from('key0'), count_only: true }
+    const all = { key: Buffer.from('key/'), range_end: Buffer.from('key0'), count_only: true, serializable: true }
     if (!lagging.running) throw new Error(lagging.log.slice(-2000))
     return lagging.client.call<RangeResponse>('KV/Range', all).then(
       ({ count }) => Number(count),
       () => 0,
     )
   }
-  for (let keys = 0; keys < 14_000; keys += 100) {
-    const success = Array.from({ length: 100 }, (_, i) => ({ request_put: { key: keyOf(keys + i) } }))
-    await leader.client.call('KV/Txn', { success })
-  }
-  await waitFor('all keys', async () => (await countAt()) === 14_000)
+  await waitFor('all keys', async () => (await countAt()) === 14_000, SELDOM)
   await lagging.terminate()
-  const third = cluster.members.find((member) => member !== leader && member !== lagging)!
-  for (let i = 14_000; i < 14_600; i++) {
-    await leader.client.call('KV/Put', { key: keyOf(i) })
-    // Keeps the third member from needing snapshots of its own.
-    const hasKey = async (): Promise<boolean> => (await third.client.attempt('KV/Range', { key: keyOf(i) })).ok
-    await waitFor('the third member', hasKey)
-  }
+  for (let i = 14_000; i < 14_600; i++) await leader.client.call('KV/Put', { key: keyOf(i) })
   isLimited = true
   lagging.launch()
-  await waitFor('the snapshot', async () => (await countAt()) === 14_600, { timeoutMs: 60_000 })
+  await waitFor('the snapshot', async () => (await countAt()) === 14_600, SELDOM)
   t.match(lagging.log, /reopening the member to install a snapshot/)
 })
