@@ -183,6 +183,7 @@ const SCRIPTS: Record<string, Script> = {
     await stage.serve(third)
     await stage.voters(first)
     await rebuilt(stage, third)
+    assert.match(third.metrics, /^quorate_member_rebuilds_total 1$/m)
     await stage.checkHashes()
 
     // A copy from before the rebuild is of another member.

@@ -46,6 +46,7 @@ t.test('delivers a complete snapshot, then its message', async (t) => {
   t.equal(a.metrics.of('etcd_network_snapshot_send_total_duration_seconds', '2'), 1)
   t.equal(a.metrics.of('etcd_network_snapshot_send_inflights_total', '2'), 0)
   t.equal(b.metrics.of('etcd_network_snapshot_receive_success', '1'), 1)
+  t.equal(b.metrics.of('etcd_network_snapshot_receive_total_duration_seconds', '1'), 1)
   t.equal(b.metrics.of('etcd_network_snapshot_receive_inflights_total', '1'), 0)
   t.equal(a.log.count('sent database snapshot'), 1)
   t.equal(b.log.count('received and saved database snapshot'), 1)
@@ -66,6 +67,8 @@ t.test('a slow receiver slows the sender down', async (t) => {
   const sending = a.network.sendSnapshot(snapshot, source, never())
   await until(() => receipt.writes === 1 && source.givenBytes >= PEER_LIMITS.snapshotWindowBytes)
   await until(() => a.metrics.of('etcd_network_peer_sent_bytes_total', '2') >= PEER_LIMITS.snapshotWindowBytes)
+  t.equal(a.metrics.of('etcd_network_snapshot_send_inflights_total', '2'), 1)
+  t.equal(b.metrics.of('etcd_network_snapshot_receive_inflights_total', '1'), 1)
   // The other lanes keep working meanwhile. Without flow control the transfer would go on in each of these rounds.
   for (let i = 1; i <= 20; i++) {
     a.network.send([message(MessageType.MsgHeartbeat, a, b)])

@@ -161,11 +161,13 @@ t.test('warns once a minute for each level, and has metrics without prefixes', a
   t.equal(lines.length, 4)
   const text = metrics.render()
   for (const line of [
-    'used{resource="keys",rule="k"} 2',
-    'hard{resource="keys",rule="k"} 2',
-    'refused_total{resource="keys",rule="k"} 1',
+    'quorate_limit_used{resource="keys",rule="k"} 2',
+    'quorate_limit_soft{resource="keys",rule="k"} 1',
+    'quorate_limit_hard{resource="keys",rule="k"} 2',
+    'quorate_limit_reached{resource="keys",rule="k"} 1',
+    'quorate_limit_refused_total{resource="keys",rule="k"} 1',
   ])
-    t.match(text, containing(`quorate_limit_${line}\n`))
+    t.match(text, containing(`${line}\n`))
   t.notMatch(text, /secret|Inf/)
 })
 

@@ -1,13 +1,13 @@
 import { Counter, Gauge, Histogram, Registry } from 'prom-client'
 import t from 'tap'
-import { Code, type LoopDelay, type MethodInfo, exponentialBuckets } from '../../env/index.ts'
+import { Code, type MethodInfo, exponentialBuckets } from '../../env/index.ts'
 import { GrpcMetrics, STANDARD_METHODS } from './grpc-metrics.ts'
 import { MetricsRegistry } from './metrics-registry.ts'
 import { memoryUsage } from 'node:process'
-import { addProcessMetrics, addThreadMetrics, virtualBytes } from './process-metrics.ts'
+import { addProcessMetrics } from './process-metrics.ts'
 import { addServerInfoMetrics } from './server-info-labels.ts'
 import { STANDARD_METRICS } from './standard-metrics.ts'
-import { lacks } from '#support/host/platform.ts'
+import { stillLoop } from '#support/metrics.ts'
 import { containing, throws } from '#support/match.ts'
 
 const typesIn = (text: string): Map<string, string> =>
@@ -195,15 +195,6 @@ process_virtual_memory_bytes gauge, process_virtual_memory_max_bytes gauge, prom
 promhttp_metric_handler_requests_total counter, grpc_server_handled_total counter, grpc_server_msg_received_total counter,
 grpc_server_msg_sent_total counter, grpc_server_started_total counter`
 
-const stillLoop: LoopDelay = {
-  count: 0,
-  meanSeconds: 0,
-  maxSeconds: 0,
-  quantileSeconds: () => 0,
-  reset: () => undefined,
-  close: () => undefined,
-}
-
 t.test("has the names and types of etcd's metrics", async (t) => {
   const registry = new MetricsRegistry()
   const process = addProcessMetrics(
@@ -272,64 +263,6 @@ t.test('gRPC latencies need extensive metrics', async (t) => {
   t.match(text, /^grpc_server_handling_seconds_bucket\{.*le="0.01".*\} 0$/m)
 })
 
-t.test('process metrics have plausible values', async (t) => {
-  const registry = new MetricsRegistry()
-  const process = addProcessMetrics(
-    registry,
-    { memoryUsage, openFileCount: () => 5, openFileLimit: () => 20 },
-    stillLoop,
-  )
-  const text = registry.render()
-  process.close()
-  const valueOf = (name: string) => Number(new RegExp(`^${name} (.*)$`, 'm').exec(text)?.[1])
-  t.ok(valueOf('process_resident_memory_bytes') > 10e6)
-  await t.test('virtual memory', { skip: lacks.proc }, async (t) => {
-    t.ok(valueOf('process_virtual_memory_bytes') >= valueOf('process_resident_memory_bytes'))
-  })
-  t.ok(valueOf('process_virtual_memory_max_bytes') >= valueOf('process_virtual_memory_bytes'))
-  for (const way of ['receive', 'transmit']) t.ok(valueOf(`process_network_${way}_bytes_total`) >= 0, way)
-  t.ok(valueOf('process_cpu_seconds_total') > 0)
-  t.ok(Math.abs(valueOf('process_start_time_seconds') - performance.timeOrigin / 1000) < 600)
-  t.equal(valueOf('process_open_fds'), 5)
-  t.equal(valueOf('os_fd_limit'), 20)
-  t.ok(valueOf('nodejs_eventloop_lag_p99_seconds') >= 0)
-})
-
-t.test('the delay of the event loop has quantiles per period, and totals', async (t) => {
-  const registry = new MetricsRegistry()
-  let resets = 0
-  const delay = {
-    ...stillLoop,
-    count: 1000,
-    meanSeconds: 0.001,
-    maxSeconds: 0.5,
-    quantileSeconds: (share: number) => (delay.count === 1000 ? share / 100 : 0),
-    reset: () => {
-      resets++
-      delay.count = 10
-      delay.maxSeconds = 0
-    },
-  }
-  const process = addProcessMetrics(registry, { memoryUsage, openFileCount: () => 5, openFileLimit: () => 20 }, delay)
-  t.teardown(() => process.close())
-  const name = 'quorate_event_loop_delay_seconds'
-  const first = registry.render()
-  t.ok(first.includes(`# TYPE ${name} summary\n`))
-  for (const line of [
-    `${name}{quantile="0.5"} 0.005`,
-    `${name}{quantile="0.999"} 0.00999`,
-    `${name}{quantile="1"} 0.5`,
-    `${name}_sum 1`,
-    `${name}_count 1000`,
-    'nodejs_eventloop_lag_max_seconds 0.5',
-    'nodejs_eventloop_lag_samples 1000',
-  ]) {
-    t.ok(first.includes(`\n${line}\n`), line)
-  }
-  t.equal(resets, 1, 'a collection begins the next period')
-  t.match(registry.render(), /_seconds_count 1010$/m)
-})
-
 t.test('server facts are labels with the value 1', async (t) => {
   const registry = new MetricsRegistry()
   const facts = addServerInfoMetrics(registry, {
@@ -358,27 +291,4 @@ t.test('server facts are labels with the value 1', async (t) => {
 
 t.test('exponential buckets equal those of the table', async (t) => {
   t.same(STANDARD_METRICS.get('etcd_network_peer_round_trip_time_seconds')?.buckets, exponentialBuckets(0.0001, 2, 16))
-})
-
-t.test('the busy time of the thread is split by priority, and never falls', async (t) => {
-  const registry = new MetricsRegistry()
-  const spentMs = { large: 0, background: 0 }
-  addThreadMetrics(registry, { spentMs })
-  const read = (): number[] =>
-    [...registry.render().matchAll(/^quorate_thread_busy_seconds_total\{priority="\w+"\} (.*)$/gm)].map(([, value]) =>
-      Number(value),
-    )
-  await new Promise((resolve) => setImmediate(resolve))
-  const [, , request] = read()
-  t.ok(request! > 0 && request! <= process.uptime())
-  Object.assign(spentMs, { large: 3e9, background: 2e9 })
-  t.same(read(), [2e6, 3e6, request])
-})
-
-t.test('the address space is right with pages of 64 KiB', async (t) => {
-  const files: Record<string, string> = { statm: '10 5 1', status: 'VmPeak:\t    704 kB\nVmSize:\t    640 kB\n' }
-  t.equal(
-    virtualBytes((name) => files[name]!),
-    10 * 65_536,
-  )
 })

@@ -1,8 +1,11 @@
 import t from 'tap'
 import { closeSource, type MessageSource, type UnaryCall } from '../../env/index.ts'
 import { HandClock } from '#support/env.ts'
+import { metricIn } from '#support/metrics.ts'
 import { errors } from '../../proto/index.ts'
+import { MetricsRegistry } from '../../telemetry/metrics/index.ts'
 import { ProxyAdmissionControl } from './admission.ts'
+import { type KvParts, KvProxy } from './kv.ts'
 import { PROXY_LIMITS } from './limits.ts'
 import type { EncodedProxyResponse } from './relay.ts'
 
@@ -69,6 +72,10 @@ t.test('a connection has thousands of calls under way while its responses are sm
   }
   for (let i = 0; i < 10_000; i++) handle(1, call)
   t.equal(admission.waitingCalls, 10_000 - LARGE_CALLS)
+  const metrics = new MetricsRegistry(new Map())
+  const upstream = { large: { waitingCalls: 7 } }
+  new KvProxy({ admission, metrics, upstream, cache: { size: 0 } } as unknown as KvParts)
+  t.equal(metricIn(metrics.render(), 'quorate_grpc_proxy_waiting_calls'), 10_007 - LARGE_CALLS, 'with large responses')
   const afterRoundTrip = async (response: Uint8Array): Promise<number> => {
     for (const each of underWay.splice(0)) each.respond(response)
     await clock.settle()

@@ -29,15 +29,13 @@ const restore = (keys: readonly string[], ...args: string[]) =>
 const wait = (what: string, condition: () => boolean | Promise<boolean>): Promise<unknown> =>
   waitFor(what, condition, { intervalMs: 50, detail: () => archivers.log })
 const metric = async (name: string): Promise<number> =>
-  Number(
-    new RegExp(`^quorate_backup_${name} (.*)`, 'm').exec(await (await fetch(`http://${metrics}/metrics`)).text())![1],
-  )
+  Number(new RegExp(`^${name} (.*)`, 'm').exec(await (await fetch(`http://${metrics}/metrics`)).text())![1])
 const fulls = (): string[] => filesIn(archivers.directory).filter((name) => /^full-\d.*\.db$/.test(name))
 /** Waits for `count` full snapshots, then archives ten more revisions. */
 const goOn = async (count: number): Promise<void> => {
   await wait(`${count} full snapshots`, () => fulls().length === count)
   await secrets.write(member, 10)
-  await wait('the last revision', async () => (await metric('revision')) === secrets.size + 1)
+  await wait('the last revision', async () => (await metric('quorate_backup_revision')) === secrets.size + 1)
 }
 
 t.test('a running archiver takes a full snapshot, and reports what is locked', async (t) => {
@@ -46,21 +44,21 @@ t.test('a running archiver takes a full snapshot, and reports what is locked', a
   keysFlag(directory, 'second', 'first')
   await waitForLog(archivers, '["second","first"]')
   await goOn(1)
-  t.equal(await metric('missing_key_until_timestamp_seconds'), 0)
+  t.equal(await metric('quorate_backup_missing_key_until_timestamp_seconds'), 0)
   keysFlag(directory, 'second')
   await goOn(2)
   await waitForLog(archivers, 'cannot be restored without a key')
   t.match(archivers.log, /"warn".*cannot be restored without a key.*"from":"20.*"until":"20.*the key \\"first\\"/)
   const firstSeconds = Number(fulls()[0]!.split('-')[2])
-  t.equal(await metric('missing_key_from_timestamp_seconds'), firstSeconds)
-  t.ok((await metric('missing_key_until_timestamp_seconds')) >= firstSeconds)
+  t.equal(await metric('quorate_backup_missing_key_from_timestamp_seconds'), firstSeconds)
+  t.ok((await metric('quorate_backup_missing_key_until_timestamp_seconds')) >= firstSeconds)
   matches(t, await restore(['second']), { code: 0, stdout: /revision 31\b/ })
   matches(t, await restore(['second', 'first'], '--to-revision=15'), { code: 0 }, 'the old key opens the old times')
   matches(t, await restore(['first']), { code: 1, stderr: /the key "second"/ }, 'an older state is never the newest')
 
   keysFlag(directory, 'second', 'first')
   await waitForLog(archivers, 'opens the whole archive again')
-  t.equal(await metric('missing_key_until_timestamp_seconds'), 0)
+  t.equal(await metric('quorate_backup_missing_key_until_timestamp_seconds'), 0)
 })
 
 t.test('an archiver that starts with such a key file takes one full snapshot', async (t) => {

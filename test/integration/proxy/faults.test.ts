@@ -25,6 +25,7 @@ t.test('watchers share a watch, and miss nothing when one is slow or the member 
     written.push(await client.put('k', 'x'.repeat(150_000)))
     await revisionsUntil(quick, written.at(-1)!)
   }
+  t.ok((await metric('etcd_grpc_proxy_events_coalescing_total')) > 0, 'the first events were shared')
   t.equal(await metric(SHARING), 0, 'nothing more is queued for the slow one')
   slow.resume()
   t.same(await revisionsUntil(slow, written.at(-1)!), written)
@@ -70,9 +71,13 @@ t.test("no user gets another's data", async (t) => {
   const [root, ann, bob] = [await login('root'), await login('ann'), await login('bob')]
   await waitFor(
     'a hit',
-    async () => (await client.get('ann', SERIALIZABLE, ann)) === 'secret' && (await metric(HITS)) > 0,
+    async () =>
+      (await client.get('ann', SERIALIZABLE, ann)) === 'secret' &&
+      (await metric(HITS)) > 0 &&
+      (await metric('etcd_grpc_proxy_cache_keys_total')) > 0,
     PATIENT,
   )
+  t.ok((await metric('etcd_grpc_proxy_cache_misses_total')) > 0)
   const [anns, roots] = [await client.watch('ann', {}, ann), await client.watch('ann', {}, root)]
   t.equal(await metric(SHARING), 0, 'users share no watch')
   await client.watch('ann', {}, await login('ann'))

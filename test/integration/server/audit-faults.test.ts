@@ -29,10 +29,10 @@ async function start(options: StartOptions) {
   }
   const metric = async (name: string): Promise<number> => {
     const page = await (await fetch(`${server.url}/metrics`)).text()
-    return Number(new RegExp(`^quorate_audit_${name} (.*)`, 'm').exec(page)![1])
+    return Number(new RegExp(`^${name} (.*)`, 'm').exec(page)![1])
   }
-  const dropped = (): Promise<number> => metric('dropped_lines_total')
-  const drained = () => waitFor('empty buffer', async () => (await metric('buffered_bytes')) === 0)
+  const dropped = (): Promise<number> => metric('quorate_audit_dropped_lines_total')
+  const drained = () => waitFor('empty buffer', async () => (await metric('quorate_audit_buffered_bytes')) === 0)
   /** Writes until 20 lines in a row are dropped. */
   const overflow = async (): Promise<void> => {
     for (let before = -Infinity; (await dropped()) - before !== 20;) {
@@ -82,12 +82,13 @@ for (const scheme of ['unix', 'tcp']) {
   t.test(`a reader on ${scheme} that is absent, stalls and reconnects`, async (t) => {
     const [path, port] = [`${workbench.directory()}/s`, await freePort()]
     const output = scheme === 'unix' ? `unix://${path}` : `tcp://127.0.0.1:${port}`
-    const { server, put, drained, overflow, mustAddUp } = await start({
+    const { server, put, metric, drained, overflow, mustAddUp } = await start({
       flags: [`--quorate-audit-output=${output}`, SMALL],
     })
     await put('early')
     await waitFor('warning', () => /failed to write the audit log.*(ENOENT|ECONNREFUSED)/.test(server.log))
     await overflow()
+    t.ok((await metric('quorate_audit_buffered_bytes')) > LONG.length, 'lines wait for a reader')
     let text = ''
     const sockets: Socket[] = []
     const reader = createServer((socket) => sockets.push(socket.on('data', (chunk) => (text += chunk.toString()))))
@@ -143,7 +144,7 @@ t.test('refused calls without a login do not rotate a deletion away', async (t) 
   await client.call('Auth/AuthEnable')
   const range = { key: Buffer.from(LONG + LONG), range_end: Buffer.from(LONG + LONG) }
   for (let i = 0; i < 20; i++) await Promise.all(Array.from({ length: 25 }, () => client.attempt('KV/Range', range)))
-  const omitted = await metric('omitted_refusals_total')
+  const omitted = await metric('quorate_audit_omitted_refusals_total')
   const { token } = await client.call<{ token: string }>('Auth/Authenticate', { name: 'root', password: 'r' })
   await client.attempt('Auth/RoleDelete', { role: 'none' }, { metadata: { token } })
   await server.terminate()

@@ -1,5 +1,7 @@
 // Values of /metrics after a known history, and the documented list of metrics that stay at zero.
+import { existsSync, symlinkSync } from 'node:fs'
 import { get } from 'node:http'
+import { join } from 'node:path'
 import t from 'tap'
 import { unusedMetricReason } from '#src/telemetry/metrics/index.ts'
 import { GrpcClient } from '../../support/grpc-client.ts'
@@ -77,9 +79,16 @@ t.test('counts all events exactly', async (t) => {
   }
 })
 
-t.test('reports when the check of all values has finished', async (t) => {
+t.test('reports when the check of all values has finished, and log lines that a full disk has lost', async (t) => {
   const startedSeconds = Math.floor(Date.now() / 1000)
-  const server = await new Workbench(t).start('quorate')
+  const skip = !existsSync('/dev/full') && 'needs /dev/full'
+  const workbench = new Workbench(t)
+  const log = join(workbench.directory(), 'log')
+  if (skip === false) symlinkSync('/dev/full', log)
+  const server = await workbench.start('quorate', { flags: [`--log-outputs=stderr,${log}`, '--enable-log-rotation'] })
+  await t.test('lost log lines', { skip }, async (t) => {
+    t.ok((await scrape(server.url)).get('quorate_log_lines_dropped_total')! > 0)
+  })
   const checkedSeconds = await waitFor('the first check', async () => {
     const seconds = (await scrape(server.url)).get('quorate_disk_values_checked_timestamp_seconds')
     return seconds === 0 ? undefined : seconds
