@@ -1,7 +1,5 @@
 // Sends random and mutated requests to every unary method: the server must stay healthy, and a round with only refused
 // requests must not change the store. REQUESTS=100000 for a long run, SEED to replay one.
-//
-// Runs: gate
 import { status } from '@grpc/grpc-js'
 import t from 'tap'
 import { runSeed, seededRandom, type SeededRandom } from '#support/base.ts'
@@ -64,36 +62,13 @@ const mutate = (random: SeededRandom, bytes: Buffer): Buffer => {
   return copy
 }
 
-const workbench = new Workbench(t)
-const server = await workbench.start('quorate', { flags: FLAGS })
-const client = workbench.own(new GrpcClient(server.endpoint))
-await client.call('KV/Put', { key: Buffer.from('a'), value: Buffer.from('v') })
-
-t.test('refused requests change nothing', async (t) => {
-  const random = seededRandom(seed + 1)
-  // A store that was never compacted accepts the revision 0, which a broken field decodes to.
-  await client.call('KV/Compact', { revision: '1', physical: true })
-  const before = await client.call<{ hash: number; header: { revision: string } }>('Maintenance/HashKV')
-  // Refused whatever follows: a length beyond the end, a field number of zero, and an empty or unfinished key.
-  const broken = [Buffer.from([0x0a, 0xff, 0x7f]), Buffer.from([0x00, 0x01]), Buffer.from([0x0a])]
-  let accepted = 0
-  for (let i = 0; i < requests / 10; i += IN_FLIGHT) {
-    const outcomes = await Promise.all(
-      Array.from({ length: IN_FLIGHT }, () =>
-        client.raw(random.pick([...WRITES]), Buffer.concat([random.pick(broken), random.bytes(random.below(2))])),
-      ),
-    )
-    accepted += outcomes.filter((outcome) => outcome.ok).length
-  }
-  const after = await client.call<{ hash: number; header: { revision: string } }>('Maintenance/HashKV')
-  t.equal(accepted, 0)
-  t.equal(after.hash, before.hash)
-  t.equal(after.header.revision, before.header.revision)
-})
-
 t.test('mutated requests never harm the server', async (t) => {
   t.comment(`note: ${requests} requests, SEED=${seed}`)
   const random = seededRandom(seed)
+  const workbench = new Workbench(t)
+  const server = await workbench.start('quorate', { flags: FLAGS })
+  const client = workbench.own(new GrpcClient(server.endpoint))
+  await client.call('KV/Put', { key: Buffer.from('a'), value: Buffer.from('v') })
   const encoded = SEEDS.map(([method, request]) => [method, encodeRequest(method, request)] as const)
   const hash = async (): Promise<number> => (await client.call<{ hash: number }>('Maintenance/HashKV')).hash
 
@@ -129,4 +104,30 @@ t.test('mutated requests never harm the server', async (t) => {
   const { kvs } = await client.call<{ kvs: { value: Buffer }[] }>('KV/Range', { key: Buffer.from('end') })
   t.equal(kvs[0]?.value.toString(), 'v', 'the server works as before')
   t.equal(server.running, true)
+})
+
+t.test('refused requests change nothing', async (t) => {
+  const random = seededRandom(seed + 1)
+  const workbench = new Workbench(t)
+  const server = await workbench.start('quorate', { flags: FLAGS })
+  const client = workbench.own(new GrpcClient(server.endpoint))
+  await client.call('KV/Put', { key: Buffer.from('a'), value: Buffer.from('v') })
+  // A store that was never compacted accepts the revision 0, which a broken field decodes to.
+  await client.call('KV/Compact', { revision: '1', physical: true })
+  const before = await client.call<{ hash: number; header: { revision: string } }>('Maintenance/HashKV')
+  // Refused whatever follows: a length beyond the end, a field number of zero, and an empty or unfinished key.
+  const broken = [Buffer.from([0x0a, 0xff, 0x7f]), Buffer.from([0x00, 0x01]), Buffer.from([0x0a])]
+  let accepted = 0
+  for (let i = 0; i < requests / 10; i += IN_FLIGHT) {
+    const outcomes = await Promise.all(
+      Array.from({ length: IN_FLIGHT }, () =>
+        client.raw(random.pick([...WRITES]), Buffer.concat([random.pick(broken), random.bytes(random.below(2))])),
+      ),
+    )
+    accepted += outcomes.filter((outcome) => outcome.ok).length
+  }
+  const after = await client.call<{ hash: number; header: { revision: string } }>('Maintenance/HashKV')
+  t.equal(accepted, 0)
+  t.equal(after.hash, before.hash)
+  t.equal(after.header.revision, before.header.revision)
 })
