@@ -1,4 +1,4 @@
-// Takes one rule of the witness out of the compiled code, so that the simulator can show that it is needed.
+// Takes one rule of the witness out of the code, so that the simulator can show that it is needed.
 
 import { readFileSync } from 'node:fs'
 import { stripTypeScriptTypes } from 'node:module'
@@ -100,7 +100,7 @@ export const RULES: Readonly<Record<string, Rule>> = {
     seed: 22,
     options: LATE_REQUESTS,
     edits: [
-      [/if \(facts\.isAlone\)\s+return false;/, ''],
+      [/if \(facts\.isAlone\)\s+return false/, ''],
       [/if \(pending\.purpose === 'release'\)/, "if (pending.purpose === 'release' && !this.#setClaim(undefined))"],
     ],
   },
@@ -133,8 +133,8 @@ export const RULES: Readonly<Record<string, Rule>> = {
     options: LATE_REQUESTS,
     edits: [
       never(/\(pending\?\.request !== request\)/),
-      [/const \{ pending, changes \} = this\.#requests;/, 'const { pending, changes } = request;'],
-      [/this\.#requests\.unsent = undefined;/, '$& if (request) request.pending = this.#requests.pending;'],
+      [/const \{ pending, changes \} = this\.#requests/, 'const { pending, changes } = request'],
+      [/this\.#requests\.unsent = undefined/, '$&; if (request) request.pending = this.#requests.pending'],
     ],
   },
   nonce: {
@@ -155,7 +155,9 @@ export const FILES = ['witness-decision', 'witness-ticket', 'witness'].map((name
 
 /** Returns hooks for members whose witness lacks the rule, and the assertions that would stop a run before its harm. */
 export async function without({ edits, tamper }: Rule): Promise<WorldHooks> {
-  const codes = FILES.map((url) => stripTypeScriptTypes(readFileSync(new URL(url), 'utf8')).replace(/^ +invariant\(.*$/gm, ''))
+  const codes = FILES.map((url) =>
+    stripTypeScriptTypes(readFileSync(new URL(url), 'utf8')).replace(/^ +invariant\(.*$/gm, ''),
+  )
   for (const [text, replacement] of edits) {
     const at = codes.findIndex((code) => text.test(code))
     if (at < 0) throw new Error(`the code of the witness no longer has ${String(text)}`)
