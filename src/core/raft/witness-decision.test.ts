@@ -43,6 +43,7 @@ function factsWith(...changes: readonly Change[]): WitnessFacts {
     hasCommittedInTerm: true,
     hasPendingSnapshot: false,
     hasHeardSinceRead: true,
+    differingPolls: 0,
     startCheck: 'passed',
     ticket: { id: 7, partner: PARTNER, index: 4 },
     hasStoredTicket: true,
@@ -124,6 +125,9 @@ const ROWS: Record<string, readonly [step: string, state: string, ...Change[]]> 
     { record: { holder: 'new' }, tenure: { note: { id: 0 } } },
   ],
   'the partner has no witness': ['give up ticket', 'partner lacks witness', { tenure: { note: 'none' } }],
+  'the leader has just seen another version': ['wait', 'protected', FOLLOWER, { differingPolls: 0.3 }],
+  'it has for 10 s': ['distrust copy', 'protected', FOLLOWER, { differingPolls: 0.4 }],
+  'the same without a ticket': ['wait', 'no ticket', FOLLOWER, NO_TICKET, { differingPolls: 0.4 }],
 
   'the partner is gone': ['prepare claim', 'protected', { cause: 'gone' }],
   'it is back in time': ['drop claim', 'protected', { isClaimPrepared: true }],

@@ -43,6 +43,8 @@ const UNREAD_POLLS = 6
 const QUICK_ATTEMPTS = 4
 /** Time without a failure that shows that a failed request is no longer repeated. It exceeds `RECOVERY_POLLS`. */
 const UNREPEATED_POLLS = 2
+/** Time for which the leader may know another version of the record. It covers the longest timeout. */
+const DIFFERING_POLLS = 1 / 3
 
 export interface WitnessFacts {
   readonly self: MemberId
@@ -82,6 +84,8 @@ export interface WitnessFacts {
   readonly requests: RequestFacts
   /** A heartbeat or its response has come from the partner since the last read. */
   readonly hasHeardSinceRead: boolean
+  /** Follower: time for which its record has stood still, while the leader's notes had another nonce. */
+  readonly differingPolls: number
   /** `waiting`: this member stands aside. `overdue`: it takes part, although it has not been able to read the record. */
   readonly startCheck: StartCheck
 
@@ -110,25 +114,34 @@ export interface Tenure {
   hasRetired?: boolean
 }
 
-/** Steps within the node. The next step is chosen at once. */
-export type LocalStep =
+export type WitnessStep =
+  | 'wait'
   | 'stand aside'
   | 'take part'
   | 'pass check'
   | 'end claim'
   | 'lose claim'
   | 'append claim entry'
+  | 'distrust copy'
   | 'give up ticket'
   | 'append fresh entry'
   | 'prepare claim'
   | 'drop claim'
   | 'campaign'
   | 'retire'
-/** Steps that start a request. `renew` writes a newer index, and `rewrite` only a new nonce. */
-export type RequestStep = 'read' | 'take ticket' | 'create' | 'claim' | 'release' | 'renew' | 'rewrite'
-export type WitnessStep = LocalStep | RequestStep | 'resign' | 'wait'
+  | 'resign'
+  // These start a request. `renew` writes a newer index, and `rewrite` only a new nonce.
+  | 'read'
+  | 'take ticket'
+  | 'create'
+  | 'claim'
+  | 'release'
+  | 'renew'
+  | 'rewrite'
 
 export function nextStep(facts: WitnessFacts): WitnessStep {
+  // A copy of the record in another store has the same ID. If each member could claim its own, both would serve.
+  if (facts.differingPolls > DIFFERING_POLLS && facts.hasStoredTicket) return 'distrust copy'
   const { startCheck } = facts
   const due = dueStartCheck(facts)
   if (due !== startCheck) return ({ waiting: 'stand aside', overdue: 'take part', passed: 'pass check' } as const)[due]

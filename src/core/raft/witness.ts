@@ -22,11 +22,10 @@ import type { Raft } from './raft.ts'
 import type { RaftState } from './settings.ts'
 import { PartnerWatch } from './partner-watch.ts'
 import {
-  type LocalStep,
-  type RequestStep,
   type StartCheck,
   type Tenure,
   type WitnessFacts,
+  type WitnessStep,
   durableCommit,
   hearsWhileAside,
   isLeaderAlone,
@@ -40,8 +39,8 @@ import { type Pending, type Purpose, RequestTracker, isClaim } from './witness-r
 import { TicketKeeper } from './witness-ticket.ts'
 import type { WitnessConfig, WitnessRecord, WitnessRequest, WitnessResponse, WitnessStatus } from './witness-types.ts'
 
-/** Share of a poll for which the partner may know another version of the record. It covers the longest timeout. */
-const DIFFERING_POLLS = 1 / 3
+/** Each step removes its own cause, so more steps for one event are a loop. The process stops instead of hanging. */
+const STEPS_MAX = 32
 /** Election timeouts for which a leader with a stalled log leaves the claim to its partner. */
 const ABSTAIN_ELECTIONS = 3
 
@@ -87,20 +86,18 @@ export class Witness {
     const requests = this.#requests
     const overdue = requests.tick()
     this.#watch.tick(raft.peers.get(this.#partner()))
-    this.#compareNonces()
+    this.#countDiffering()
     if (overdue !== undefined) this.onResponse(overdue.request, 'failed')
     // A new election or a step down would void a claim that is on its way. After a failure, they go ahead.
     else if (isClaim(requests.pending) && requests.setbacks === 0) raft.electionElapsed = 0
     this.advance()
   }
 
-  /** A copy of the record in another store has the same ID. If each member could claim its own, both would serve. */
-  #compareNonces(): void {
+  #countDiffering(): void {
     const tenure = this.#now()
     if (tenure.differs !== true) return
     tenure.differs = false
     tenure.differingTicks = (tenure.differingTicks ?? 0) + 1
-    if (tenure.differingTicks > DIFFERING_POLLS * this.#config.pollTicks && this.#ticket.stored) this.#ticket.erase()
   }
 
   /** Tells whether Raft may handle the message. */
@@ -248,25 +245,22 @@ export class Witness {
 
   /** Takes the steps that are due. */
   advance(): void {
-    for (;;) {
+    for (let steps = 1; ; steps++) {
       const facts = this.#facts()
       const step = nextStep(facts)
       if (step === 'wait') return
-      if (step === 'resign') return this.#resign()
-      if (isRequest(step)) return this.#request(step, facts)
-      this.#take(step)
+      invariant(steps <= STEPS_MAX, 'the witness repeats the step %', step)
+      this.#take(step, facts)
+      if (step === 'resign') return
     }
   }
 
-  #resign(): void {
-    const raft = this.#raft
-    raft.trace({ kind: 'witness', step: 'resigned' })
-    resign(raft, ABSTAIN_ELECTIONS * raft.config.electionTicks)
-  }
-
-  #take(step: LocalStep): void {
+  #take(step: Exclude<WitnessStep, 'wait'>, facts: WitnessFacts): void {
     const raft = this.#raft
     const tenure = this.#now()
+    const { self, partner, term, applied, clusterId, cause } = facts
+    const index = durableCommit(facts)
+    const record = facts.requests.record!
     switch (step) {
       case 'stand aside':
         raft.becomeFollower(raft.term, NO_MEMBER)
@@ -280,6 +274,9 @@ export class Witness {
         return raft.trace({ kind: 'witness', step: 'lost' })
       case 'end claim':
         return this.#setClaim(undefined)
+      case 'distrust copy':
+        tenure.differingTicks = 0
+        return this.#ticket.erase()
       case 'give up ticket':
         // The leader that has created the record would take the ticket again.
         tenure.offer = undefined
@@ -301,6 +298,27 @@ export class Witness {
         return raft.becomeCandidate()
       case 'retire':
         tenure.hasRetired = true
+        return
+      case 'resign':
+        raft.trace({ kind: 'witness', step: 'resigned' })
+        return resign(raft, ABSTAIN_ELECTIONS * raft.config.electionTicks)
+      case 'read':
+        return this.#requests.send({ kind: 'read' }, 'read')
+      case 'take ticket':
+        this.#ticket.stored = { id: record.id, partner, index: applied }
+        return this.#requests.send({ kind: 'save', ticket: this.#ticket.stored }, 'save')
+      case 'create': {
+        const id = drawRecordNumber(this.#raft.config.random)
+        return this.#swap('create', { clusterId, id, term, holder: 'new', index })
+      }
+      case 'claim':
+        return this.#swap(cause!, { ...record, term, holder: self, index: tenure.claimIndex ?? record.index })
+      case 'release':
+        return this.#swap('release', { ...record, term, holder: 'free', index })
+      case 'renew':
+        return this.#swap('rewrite', { ...record, term, index })
+      case 'rewrite':
+        return this.#swap('rewrite', record)
     }
   }
 
@@ -331,31 +349,6 @@ export class Witness {
     raft.appendFirstOfTerm()
     raft.wantAppendToAll()
     return raft.log.lastIndex
-  }
-
-  #request(step: RequestStep, facts: WitnessFacts): void {
-    const { self, partner, term, applied, clusterId, cause, tenure } = facts
-    const index = durableCommit(facts)
-    const record = facts.requests.record!
-    switch (step) {
-      case 'read':
-        return this.#requests.send({ kind: 'read' }, 'read')
-      case 'take ticket':
-        this.#ticket.stored = { id: record.id, partner, index: applied }
-        return this.#requests.send({ kind: 'save', ticket: this.#ticket.stored }, 'save')
-      case 'create': {
-        const id = drawRecordNumber(this.#raft.config.random)
-        return this.#swap('create', { clusterId, id, term, holder: 'new', index })
-      }
-      case 'claim':
-        return this.#swap(cause!, { ...record, term, holder: self, index: tenure.claimIndex ?? record.index })
-      case 'release':
-        return this.#swap('release', { ...record, term, holder: 'free', index })
-      case 'renew':
-        return this.#swap('rewrite', { ...record, term, index })
-      case 'rewrite':
-        return this.#swap('rewrite', record)
-    }
   }
 
   #swap(purpose: Purpose, next: Omit<WitnessRecord, 'nonce' | 'owner'>): void {
@@ -402,6 +395,7 @@ export class Witness {
       tenure: this.#now(),
       requests: this.#requests.facts(isAlone || cause !== undefined || owner === undefined),
       hasHeardSinceRead: this.#hasHeardSinceRead,
+      differingPolls: (this.#now().differingTicks ?? 0) / this.#config.pollTicks,
       startCheck: this.#startCheck,
       cause,
       isClaimPrepared: this.#isClaimPrepared,
@@ -447,6 +441,3 @@ export class Witness {
     }
   }
 }
-
-const REQUEST_STEPS: readonly string[] = ['read', 'take ticket', 'create', 'claim', 'release', 'renew', 'rewrite']
-const isRequest = (step: LocalStep | RequestStep): step is RequestStep => REQUEST_STEPS.includes(step)
