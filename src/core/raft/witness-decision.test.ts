@@ -207,7 +207,7 @@ const ROWS: Record<string, readonly [step: string, state: string, ...Change[]]> 
     ABANDONED,
     { requests: { soundPolls: 0, isInDoubt: true, failedSwaps: 4 } },
   ],
-  '0.11.0 has dropped the owner': ['wait', 'protected', { record: { owner: undefined } }],
+  '0.11.0 has stored the record, without an owner': ['wait', 'protected', { record: { owner: undefined } }],
   'a pair from 0.11.0 has lost its tickets': [
     'create',
     'no ticket',

@@ -215,7 +215,7 @@ export function mayServe(facts: WitnessFacts): boolean {
 
 // --- The owner ---
 
-/** 0.11.0 writes no owner, also when it rewrites a record. So the ticket is a proof too. */
+/** The ticket is a proof too, since a record that 0.11.0 has stored has no owner until its next write. */
 function isOwn({ ticket, clusterId, owner }: WitnessFacts, record: WitnessRecord): boolean {
   if (record.id === ticket?.id) return true
   return owner !== undefined && record.clusterId === clusterId && !namesDiffer(owner, record.owner ?? EARLIER_HISTORY)
