@@ -5,6 +5,7 @@ import { readFileSync } from 'node:fs'
 import t from 'tap'
 import { Violation } from './raft/oracle.ts'
 import { FILES, RULES, without } from './raft/witness-rules.ts'
+import { LIVENESS, SAFETY } from './witness-states/rules.ts'
 import { World, type WorldHooks } from './raft/world.ts'
 
 const STEPS = 3000
@@ -23,10 +24,13 @@ function violationOf(seed: number, hooks: WorldHooks): unknown {
   }
 }
 
-t.test('every rule that the code names is taken out', async (t) => {
+t.test('every rule that the code names is taken out, here or in witness-states.test.ts', async (t) => {
   const code = FILES.map((url) => readFileSync(new URL(url), 'utf8')).join('')
   const named = new Set([...code.matchAll(/Rule `([\w-]+)`/g)].map(([, name]) => name))
-  t.same([...named].sort(), [...new Set(Object.keys(RULES).map((name) => name.split(',')[0]))].sort())
+  t.same(
+    [...named].sort(),
+    [...new Set(Object.keys({ ...RULES, ...SAFETY, ...LIVENESS }).map((name) => name.split(',')[0]))].sort(),
+  )
 })
 
 for (const [name, rule] of Object.entries(RULES)) {

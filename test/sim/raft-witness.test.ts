@@ -30,3 +30,14 @@ t.test('all invariants hold', async (t) => {
       [],
     )
 })
+
+t.test('they hold in a store like MinIO, whose record is deleted again and again', async (t) => {
+  const options = { ...OPTIONS, deletions: 2 }
+  let revivals = 0
+  for (const seed of seedsToRun(100)) {
+    const { world, error } = simulate(seed, STEPS, { options })
+    revivals += world.counts.get('deleted record written') ?? 0
+    if (error !== undefined) t.fail(`${replayCommand(seed, STEPS, options)}: ${error.stack}`)
+  }
+  t.ok(revivals > 0, `${revivals} writes have brought back a deleted record`)
+})

@@ -1,4 +1,5 @@
-// A pair on stores with the habits of real ones: two steps for a write, or one write a second for each object.
+// A pair on stores with the habits of real ones: two steps for a write, one write a second for each object, or any ETag
+// for a missing object.
 //
 // Runs: computing
 import assert from 'node:assert/strict'
@@ -6,15 +7,18 @@ import { RateLimited, type WitnessStore } from '#src/env/index.ts'
 import { WITNESS } from './server/bucket.ts'
 import { KV } from './server/client.ts'
 import type { Machine } from './server/machine.ts'
-import { type Stage, playAll, putOf } from './server/stage.ts'
+import { type Script, type Stage, playAll, putOf } from './server/stage.ts'
 
 const isProtected = (machine: Machine): boolean => machine.isServing && machine.witness?.state === 'protected'
 
-function alterSwaps({ world: { bucket } }: Stage, alter: (store: WitnessStore) => WitnessStore['swap']): void {
+function alterSwaps(
+  { world: { bucket } }: Stage,
+  alter: (store: WitnessStore, host: string) => WitnessStore['swap'],
+): void {
   const storeOf = bucket.storeOf.bind(bucket)
   bucket.storeOf = (...all) => {
     const store = storeOf(...all)
-    return { ...store, swap: alter(store) }
+    return { ...store, swap: alter(store, all[1]) }
   }
 }
 
@@ -44,7 +48,127 @@ function limitRate(stage: Stage): { lastMs: number; refusals: number } {
   return record
 }
 
+/** Starts a pair on a store like MinIO. */
+function startLenientPair(stage: Stage): ReturnType<typeof startPair> {
+  stage.world.bucket.isLenient = true
+  return startPair(stage)
+}
+
+/** The leader's write is held up until its partner has served alone, and the objects that match have been deleted. */
+const outlivesDeletion =
+  (write: 'claim' | 'renewal', deleted: RegExp): Script =>
+  async (stage) => {
+    const { bucket, network, timeline } = stage.world
+    const deletion = Promise.withResolvers<void>()
+    let [slowHost, isHeld] = ['', false]
+    alterSwaps(stage, (store, host) => async (name, ...rest) => {
+      if (host === slowHost && name === 'witness') {
+        isHeld = true
+        await deletion.promise
+      }
+      return store.swap(name, ...rest)
+    })
+    const { leader, follower } = await startLenientPair(stage)
+    await timeline.sleep(10_000)
+    slowHost = leader.host
+    if (write === 'renewal') await stage.put(leader, 'before')
+    network.cut.add(`${leader.host}>${follower.host}`).add(`${follower.host}>${leader.host}`)
+    await stage.put(follower, 'alone')
+    for (const url of bucket.objects.keys()) if (deleted.test(url)) bucket.objects.delete(url)
+    deletion.resolve()
+    await timeline.sleep(20_000)
+    assert(isHeld && bucket.record !== undefined, 'no write has brought the record back')
+    assert.doesNotMatch(leader.log, /claimed the witness, and serves alone/)
+    network.heal()
+    await stage.until('a protected pair', () => [leader, follower].every(isProtected))
+    follower.kill()
+    assert.equal(await stage.count(leader, 'alone'), 1)
+  }
+
 await playAll({
+  'a late claim of a deleted record lets no stale member serve': outlivesDeletion('claim', /witness$/),
+  'nor does a late renewal': outlivesDeletion('renewal', /witness$/),
+  'nor does a late claim after all objects were deleted': outlivesDeletion('claim', /./),
+
+  async 'with marks, either member goes on, and a holder does so again after a restart'(stage) {
+    const { timeline } = stage.world
+    const { leader, follower } = await startLenientPair(stage)
+    for (const [victim, other] of [
+      [follower, leader],
+      [leader, follower],
+    ] as const) {
+      await timeline.sleep(3000)
+      const startMs = timeline.nowMs
+      victim.kill()
+      await stage.put(other, `alone/${other.name}`)
+      assert(timeline.nowMs - startMs < 600, `a pause of ${timeline.nowMs - startMs} ms`)
+      other.kill()
+      await stage.serve(other)
+      await stage.serve(victim)
+      await stage.until('a protected pair', () => [victim, other].every(isProtected))
+    }
+  },
+
+  async 'a pair replaces deleted marks, and a holder warns of them'(stage) {
+    const { bucket, timeline } = stage.world
+    const { leader, follower } = await startLenientPair(stage)
+    const deleteMarks = (): void => {
+      for (const url of bucket.objects.keys()) if (url.includes('/mark-')) bucket.objects.delete(url)
+    }
+    deleteMarks()
+    await timeline.sleep(35_000)
+    leader.kill()
+    await stage.put(follower, 'alone')
+    deleteMarks()
+    await timeline.sleep(15_000)
+    assert.match(follower.log, /would not serve after a restart/)
+  },
+
+  async 'a record without marks, as 0.12.0 leaves it, can be claimed, and gets them at its release'(stage) {
+    const { bucket } = stage.world
+    const { leader, follower } = await startPair(stage)
+    assert.equal(bucket.record!.marks, undefined)
+    for (const machine of [leader, follower]) machine.kill()
+    bucket.isLenient = true
+    await stage.serve(follower)
+    await stage.serve(leader)
+    await stage.until('a protected pair', () => [leader, follower].every(isProtected))
+    assert.notEqual(bucket.record!.marks, undefined)
+  },
+
+  async 'marks that cannot be written cause no loop, and a warning'(stage) {
+    const { bucket, timeline } = stage.world
+    bucket.isLenient = true
+    alterSwaps(
+      stage,
+      (store) =>
+        (name, ...rest) =>
+          name.startsWith('mark-') ? Promise.reject(new Error('access denied')) : store.swap(name, ...rest),
+    )
+    const machines = await stage.bootstrapOnce(2, 'new', WITNESS)
+    await timeline.sleep(120_000)
+    assert(bucket.requests < 200, `${bucket.requests} requests`)
+    assert(machines.some(({ log }) => /does not protect.*access denied/.test(log)))
+  },
+
+  async 'a store with marks and slow writes lets one member go on'(stage) {
+    const { timeline } = stage.world
+    let delayMs = 0
+    alterSwaps(
+      stage,
+      (store) =>
+        async (...all) => (await timeline.sleep(delayMs), store.swap(...all)),
+    )
+    const { leader } = await startLenientPair(stage)
+    await timeline.sleep(1000)
+    delayMs = 2500
+    leader.kill()
+    await stage.put(
+      stage.world.machines.find((one) => one !== leader)!,
+      'alone',
+    )
+  },
+
   async 'a pair with tickets is never called protected by a store that fails only a late race'(stage) {
     const { leader, follower } = await startPair(stage)
     const machines = [leader, follower]

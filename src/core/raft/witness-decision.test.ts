@@ -293,7 +293,7 @@ t.test('a swap that was given up stays in doubt until the record changes', async
       timeoutTicks: 2,
     })
     const isInDoubtAfterRead = (tag: string): boolean => {
-      tracker.send({ kind: 'read' }, 'read')
+      tracker.send({ kind: 'read', members: [] }, 'read')
       tracker.end(tracker.pending!, { tag, record, ageMs: 0 })
       return tracker.facts(false).isInDoubt
     }

@@ -1,8 +1,8 @@
 // Chooses a member's next step with the witness (docs/internals/witness-protocol.md). It is a pure function of the facts
 // that witness.ts gathers, and that file carries the step out.
 //
-// The comments name each rule that safety depends on, as in "Rule `holder`". test/sim/raft-witness-rules.test.ts takes
-// each of them out in turn.
+// The comments name each rule that the protocol depends on, as in "Rule `holder`". test/sim/witness-states.test.ts and
+// test/sim/raft-witness-rules.test.ts take them out in turn.
 
 import {
   type ClusterId,
@@ -12,13 +12,14 @@ import {
   type MemberId,
   NO_MEMBER,
   type Term,
+  hexId,
   namesDiffer,
 } from '../../base/index.ts'
 import type { WitnessNote } from './dialect.ts'
 import type { Role } from './trace.ts'
 import { type Message, MessageType } from './pb.ts'
 import type { RequestFacts } from './witness-requests.ts'
-import type { ClaimCause, Ticket, WitnessRecord, WitnessState } from './witness-types.ts'
+import type { ClaimCause, Marks, Ticket, WitnessRecord, WitnessState } from './witness-types.ts'
 
 // Times are in polls of 30 s, unless they are in milliseconds.
 
@@ -108,8 +109,12 @@ export interface Tenure {
   offer?: { readonly id: number; readonly index: Index } | undefined
   /** Leader: an entry that it has appended under the present voters, so that no former voter has it. */
   freshIndex?: Index | undefined
+  /** Leader: the partner's mark, as it was known when that entry was appended. */
+  freshMark?: string | undefined
   /** Leader: an entry that it has appended for its claim, so that no earlier copy of its disk has it. */
   claimIndex?: Index | undefined
+  /** A claim that has been written into a record with marks, and does not count yet. */
+  claim?: { readonly cause: ClaimCause; readonly isMarked: boolean } | undefined
   /** Leader without a partner: it has seen no record that it must replace. */
   hasRetired?: boolean
 }
@@ -127,6 +132,8 @@ export type WitnessStep =
   | 'append fresh entry'
   | 'prepare claim'
   | 'drop claim'
+  | 'confirm claim'
+  | 'abandon claim'
   | 'campaign'
   | 'retire'
   | 'resign'
@@ -135,6 +142,7 @@ export type WitnessStep =
   | 'take ticket'
   | 'create'
   | 'claim'
+  | 'mark'
   | 'release'
   | 'renew'
   | 'rewrite'
@@ -147,7 +155,7 @@ export function nextStep(facts: WitnessFacts): WitnessStep {
   if (due !== startCheck) return ({ waiting: 'stand aside', overdue: 'take part', passed: 'pass check' } as const)[due]
   if (startCheck === 'waiting') return withRecord(facts, () => undefined)
   if (!hasServed(facts)) return withRecord(facts, stepBeforeServing)
-  if (facts.partner !== NO_MEMBER) return localStep(facts) ?? withRecord(facts, change)
+  if (facts.partner !== NO_MEMBER) return localStep(facts) ?? stepOfClaim(facts) ?? withRecord(facts, change)
   const mustRetire = facts.role === 'leader' && facts.voters > 0 && isSettled(facts) && facts.tenure.hasRetired !== true
   return mustRetire ? withRecord(facts, stepWithoutPartner) : 'wait'
 }
@@ -247,11 +255,31 @@ function localStep(facts: WitnessFacts): WitnessStep | undefined {
   // A partner without the witness would elect this member even if it had lost its disk after a claim.
   if (!isAlone && tenure.note === 'none' && (facts.hasStoredTicket || tenure.offer)) return 'give up ticket'
   if (role === 'leader' && facts.isOwnLogStalled && couldPartnerClaim(facts)) return 'resign'
-  if (role === 'leader' && tenure.freshIndex === undefined && isSettled(facts)) return 'append fresh entry'
+  // Rule `fresh-mark`: a new mark may be that of a claim in force. The partner's copy of a later entry proves it is not.
+  const isFresh = tenure.freshIndex !== undefined && tenure.freshMark === markOf(facts.requests.marks, facts.partner)
+  if (role === 'leader' && !isFresh && isSettled(facts)) return 'append fresh entry'
   if (cause === undefined) return facts.isClaimPrepared ? 'drop claim' : undefined
   if (!facts.isClaimPrepared) return 'prepare claim'
   const needsEntry = role === 'leader' && tenure.claimIndex === undefined
   return needsEntry && record !== undefined && mayClaim(facts, record) ? 'append claim entry' : undefined
+}
+
+/**
+ * Completes the claim of a record with marks. Its store accepts any write of a missing object, so both members may have
+ * written a claim, one before a deletion and one after it. Each changes its own mark, and only then reads the other's.
+ * So at least one of them sees a change.
+ */
+function stepOfClaim(facts: WitnessFacts): WitnessStep | undefined {
+  const { role, requests, tenure } = facts
+  if (tenure.claim === undefined) return undefined
+  if (role !== 'leader' && role !== 'candidate') return 'abandon claim'
+  // Rule `own-mark`: the claim must outlast the record.
+  if (!tenure.claim.isMarked) return requests.maySend ? 'mark' : 'wait'
+  return withRecord(facts, (_, record) => {
+    if (record === undefined || !isOwnClaim(facts, record)) return 'abandon claim'
+    // Rule `partner-mark`: the partner may have claimed since the read before this claim.
+    return hasMarkChanged(facts, facts.partner) ? 'abandon claim' : 'confirm claim'
+  })
 }
 
 /**
@@ -283,8 +311,10 @@ function change(facts: WitnessFacts, record: WitnessRecord | undefined): Witness
   if (mayCreate(facts, record)) return 'create'
   if (record === undefined) return undefined
   const isOld = durableCommit(facts) > record.index && requests.unwrittenPolls >= RENEWAL_POLLS
-  if ((record.holder !== 'free' || isOld) && mayRelease(facts, record))
+  if ((record.holder !== 'free' || isOld || lacksMarks(facts, record)) && mayRelease(facts, record)) {
+    if (memberToMark(facts) !== undefined) return 'mark'
     return record.holder === 'free' ? 'renew' : 'release'
+  }
   if (isAlone && isOld && record.holder === facts.self) return 'renew'
   const isDue =
     role === 'leader'
@@ -298,6 +328,31 @@ function change(facts: WitnessFacts, record: WitnessRecord | undefined): Witness
 
 export const durableCommit = ({ committed, stable }: WitnessFacts): Index => Math.min(committed, stable) as Index
 
+// --- Marks ---
+
+export const markOf = (marks: Marks | undefined, member: MemberId): string | undefined => marks?.[hexId(member)]
+
+/** Tells whether a mark is no longer the one that the record names. A missing mark may have been a claim's. */
+export const hasMarkChanged = ({ requests: { record, marks } }: WitnessFacts, member: MemberId): boolean =>
+  record?.marks !== undefined && markOf(record.marks, member) !== markOf(marks, member)
+
+/** Tells whether the store needs marks, and the record does not name the present ones. */
+function lacksMarks(facts: WitnessFacts, record: WitnessRecord): boolean {
+  if (facts.requests.marks === undefined) return false
+  return record.marks === undefined || hasMarkChanged(facts, facts.self) || hasMarkChanged(facts, facts.partner)
+}
+
+/** Returns the member whose mark must be written: for this member's claim, or else before a release. */
+export function memberToMark(facts: WitnessFacts): MemberId | undefined {
+  const { record, marks } = facts.requests
+  if (facts.tenure.claim !== undefined) return facts.self
+  if (marks === undefined) return undefined
+  // Rule `late-mark`: the holder's own write may be on its way. If it landed after the release, nobody else could claim.
+  const isAwaited = (member: MemberId): boolean =>
+    record?.holder === member && markOf(record.marks, member) === markOf(marks, member)
+  return [facts.self, facts.partner].find((member) => markOf(marks, member) === undefined || isAwaited(member))
+}
+
 // --- Rules ---
 
 function mayClaim(facts: WitnessFacts, record: WitnessRecord): boolean {
@@ -306,6 +361,8 @@ function mayClaim(facts: WitnessFacts, record: WitnessRecord): boolean {
   if (ticket?.partner !== partner || ticket.id !== record.id) return false
   // Rule `holder`: the partner may have committed entries alone.
   if (record.holder !== 'free' && record.holder !== self) return false
+  // That claim would be abandoned, and would only take the record from a partner that serves.
+  if (hasMarkChanged(facts, partner)) return false
   return !isOldLog(facts, record)
 }
 
@@ -403,6 +460,7 @@ export function stateOf(facts: WitnessFacts): WitnessState {
   if (record?.holder === partner) return 'held by partner'
   if (record === undefined || record.id !== ticket?.id) return 'no ticket'
   if (isOldLog(facts, record)) return 'old log'
+  if (hasMarkChanged(facts, partner)) return markOf(requests.marks, partner) ? 'held by partner' : 'no ticket'
   if (isLeader && !hasPartnerTicket(facts)) return 'partner lacks ticket'
   // The claim may have landed already, and then the partner could not go on.
   if (requests.isClaiming) return 'not released'

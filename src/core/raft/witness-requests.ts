@@ -2,6 +2,7 @@
 
 import type {
   ClaimCause,
+  Marks,
   RecordRead,
   WitnessConfig,
   WitnessRecord,
@@ -14,7 +15,7 @@ const URGENT_POLLS = 6
 /** Failures and slow swaps lengthen the timeout up to this factor, so that a distant store can still answer. */
 const TIMEOUT_FACTOR_MAX = 4
 
-export type Purpose = 'read' | 'save' | 'create' | 'release' | 'rewrite' | ClaimCause
+export type Purpose = 'read' | 'save' | 'mark' | 'create' | 'release' | 'rewrite' | ClaimCause
 
 export interface Pending {
   readonly request: WitnessRequest
@@ -30,7 +31,9 @@ export interface RequestFacts {
   readonly hasRead: boolean
   /** The record as it was last read or written. */
   readonly record: WitnessRecord | undefined
-  /** It was read, and is not believed to have changed since. */
+  /** The marks as they were last read. */
+  readonly marks: Marks | undefined
+  /** The record was read, and is not believed to have changed since. */
   readonly isCurrent: boolean
   readonly isFailing: boolean
   /** Swaps in a row that have failed. */
@@ -74,6 +77,8 @@ export class RequestTracker {
   #failedSwaps = 0
   #failedNonce = 0
   #hasSaveFailed = false
+  /** Failed writes of a mark, since the last one has succeeded or the record has moved on without it. */
+  #failedMarks = 0
   #ticks = 0
   #swapTicks = 0
   #readTick = 0
@@ -103,7 +108,7 @@ export class RequestTracker {
   }
 
   /** Ends a request. Without `response`, it is given up, which counts as no failure. */
-  end({ request, tick }: Pending, response?: WitnessResponse): void {
+  end({ request, purpose, tick }: Pending, response?: WitnessResponse): void {
     this.pending = this.unsent = undefined
     if (response === 'failed') {
       this.failures++
@@ -111,6 +116,7 @@ export class RequestTracker {
     }
     if (request.kind === 'save') this.#hasSaveFailed = response === 'failed'
     else this.isStale ||= typeof response !== 'object'
+    if (request.kind === 'mark') this.#failedMarks = response === 'done' ? 0 : this.#failedMarks + 1
     if (request.kind === 'swap') {
       this.#swapTicks = this.#ticks - tick
       this.#doubtfulTag = response === 'done' ? undefined : (request.tag ?? '')
@@ -118,16 +124,21 @@ export class RequestTracker {
       this.#failedNonce = request.record.nonce
       // Also after a failure: a rewrite that lands all the same would otherwise be due again at once.
       this.#writeTick = this.#ticks
-      if (response === 'done') this.seen = { tag: undefined, record: request.record, ageMs: 0 }
+      if (response === 'done') this.seen = { tag: undefined, record: request.record, ageMs: 0, marks: this.seen?.marks }
     }
+    if (response === 'done' && purpose === 'release') this.#failedMarks = 0
     if (typeof response === 'object') this.#onRead(response)
     // A read that succeeds must not hide that writes fail. Both would then be repeated without a pause.
-    const isRead = typeof response === 'object' && !this.isInDoubt && !this.#hasSaveFailed
+    const isRead = typeof response === 'object' && !this.isInDoubt && !this.#hasSaveFailed && this.#failedMarks === 0
     if (response === 'done' || isRead) this.failures = 0
   }
 
   #onRead(read: RecordRead): void {
-    if (this.seen !== undefined && read.record?.nonce !== this.seen.record?.nonce) this.changes++
+    if (this.seen !== undefined && read.record?.nonce !== this.seen.record?.nonce) {
+      this.changes++
+      this.#failedMarks = 0
+    }
+    if (JSON.stringify(read.marks) !== JSON.stringify(this.seen?.marks)) this.#failedMarks = 0
     if ((read.tag ?? '') !== this.#doubtfulTag) this.#doubtfulTag = undefined
     if (!this.isInDoubt && read.record?.nonce !== this.#failedNonce) this.#failedSwaps = 0
     this.seen = read
@@ -139,9 +150,9 @@ export class RequestTracker {
     return this.#doubtfulTag !== undefined
   }
 
-  /** Like `failures`, but it also counts failed swaps between which a read has succeeded. */
+  /** Like `failures`, but it also counts failed writes between which a read has succeeded. */
   get setbacks(): number {
-    return Math.max(this.failures, this.#failedSwaps)
+    return Math.max(this.failures, this.#failedSwaps, this.#failedMarks)
   }
 
   /** `isUrgent` shortens the pauses. */
@@ -153,6 +164,7 @@ export class RequestTracker {
     return {
       hasRead: this.seen !== undefined,
       record: this.seen?.record,
+      marks: this.seen?.marks,
       isCurrent: this.seen !== undefined && !this.isStale,
       isFailing: this.failures > 0,
       failedSwaps: this.#failedSwaps,

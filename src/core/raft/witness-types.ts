@@ -2,6 +2,12 @@
 
 import type { ClusterId, HistoryName, Index, MemberId, Term } from '../../base/index.ts'
 
+/**
+ * The tags of the members' marks, by member ID in hex. A mark is an object beside the record that changes with each claim
+ * of its member. It shows that claim even if the record is deleted, and then brought back by a late write.
+ */
+export type Marks = Readonly<Record<string, string | undefined>>
+
 /** Content of the witness. */
 export interface WitnessRecord {
   readonly clusterId: ClusterId
@@ -16,6 +22,8 @@ export interface WitnessRecord {
   readonly index: Index
   /** Random and above 0; new with each write. */
   readonly nonce: number
+  /** The marks at the last release. Undefined in a store that needs none, and after a write of 0.12.0. */
+  readonly marks?: Marks | undefined
 }
 
 /** A member's permission to claim the record `id`. It is stored beside the log. */
@@ -37,9 +45,12 @@ export interface WitnessConfig {
 }
 
 export type WitnessRequest =
-  | { readonly kind: 'read' }
+  /** Reads the record, and the marks of `members` if the store needs marks or the record has them. */
+  | { readonly kind: 'read'; readonly members: readonly MemberId[] }
   /** Writes `record` if the witness still has `tag`; with an undefined `tag`, if there is no record. */
   | { readonly kind: 'swap'; readonly tag: string | undefined; readonly record: WitnessRecord }
+  /** Gives the mark of `member` new content, on the same condition. */
+  | { readonly kind: 'mark'; readonly tag: string | undefined; readonly member: MemberId }
   /** Makes the commit index of all earlier append jobs durable, and after that the ticket. */
   | { readonly kind: 'save'; readonly ticket: Ticket }
 
@@ -49,6 +60,8 @@ export interface RecordRead {
   readonly record: WitnessRecord | undefined
   /** Time since the record was written, by the store's clock. */
   readonly ageMs: number
+  /** The marks that exist; undefined if they were not read. */
+  readonly marks?: Marks | undefined
 }
 
 /** After `failed`, a request may still take effect at any time. A swap whose tag no longer matches fails too. */
@@ -91,6 +104,6 @@ export interface WitnessStatus {
   /** False while the cluster must not begin to serve. */
   readonly mayServe: boolean
   readonly hasTicket: boolean
-  /** Whether the last read has shown the record on the ticket. A member that is alone stays so without it. */
+  /** Whether the last read has shown the record on the ticket, with its marks. A member that is alone stays so without. */
   readonly hasRecord: boolean
 }

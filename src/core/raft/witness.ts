@@ -27,17 +27,27 @@ import {
   type WitnessFacts,
   type WitnessStep,
   durableCommit,
+  hasMarkChanged,
   hearsWhileAside,
   isLeaderAlone,
   isOldLog,
   isSettledLeader,
+  markOf,
   mayServe,
+  memberToMark,
   nextStep,
   stateOf,
 } from './witness-decision.ts'
 import { type Pending, type Purpose, RequestTracker, isClaim } from './witness-requests.ts'
 import { TicketKeeper } from './witness-ticket.ts'
-import type { WitnessConfig, WitnessRecord, WitnessRequest, WitnessResponse, WitnessStatus } from './witness-types.ts'
+import type {
+  ClaimCause,
+  WitnessConfig,
+  WitnessRecord,
+  WitnessRequest,
+  WitnessResponse,
+  WitnessStatus,
+} from './witness-types.ts'
 
 /** Each step removes its own cause, so more steps for one event are a loop. The process stops instead of hanging. */
 const STEPS_MAX = 32
@@ -89,7 +99,7 @@ export class Witness {
     this.#countDiffering()
     if (overdue !== undefined) this.onResponse(overdue.request, 'failed')
     // A new election or a step down would void a claim that is on its way. After a failure, they go ahead.
-    else if (isClaim(requests.pending) && requests.setbacks === 0) raft.electionElapsed = 0
+    else if ((isClaim(requests.pending) || this.#now().claim) && requests.setbacks === 0) raft.electionElapsed = 0
     this.advance()
   }
 
@@ -157,6 +167,7 @@ export class Witness {
 
   #onErased(): void {
     this.#setClaim(undefined)
+    this.#tenure.claim = undefined
     const { pending } = this.#requests
     if (pending !== undefined && pending.purpose !== 'read') this.#requests.end(pending)
   }
@@ -171,6 +182,7 @@ export class Witness {
     if (typeof response === 'object') this.#onRead(response.record)
     else if (response === 'done' && request.kind === 'save') this.#ticket.held = request.ticket
     else if (response === 'done' && request.kind === 'swap') this.#onSwapped(pending, request.record)
+    else if (request.kind === 'mark') this.#onMarked(response === 'done')
     this.advance()
   }
 
@@ -191,10 +203,23 @@ export class Witness {
     if (record.term !== raft.term || (raft.role !== 'leader' && raft.role !== 'candidate')) return
     if (pending.purpose === 'create') this.#now().offer = { id: record.id, index: record.index }
     if (!isClaim(pending)) return
+    if (record.marks === undefined) this.#onClaimed(record, pending.purpose)
+    else this.#now().claim = { cause: pending.purpose, isMarked: false }
+  }
+
+  /** After a failure the claim begins anew, with a read that shows the mark's tag. */
+  #onMarked(isDone: boolean): void {
+    const tenure = this.#now()
+    tenure.claim = isDone ? tenure.claim && { ...tenure.claim, isMarked: true } : undefined
+  }
+
+  #onClaimed(record: WitnessRecord, cause: ClaimCause): void {
+    const raft = this.#raft
+    this.#now().claim = undefined
     if (raft.role === 'candidate') becomeLeading(raft)
     this.#watch.onClaimed()
     this.#setClaim(record)
-    raft.trace({ kind: 'witness', step: 'claimed', cause: pending.purpose })
+    raft.trace({ kind: 'witness', step: 'claimed', cause })
   }
 
   /** The one place that lets a member commit alone, or ends that. `claim` is the record that it has just written. */
@@ -261,6 +286,7 @@ export class Witness {
     const { self, partner, term, applied, clusterId, cause } = facts
     const index = durableCommit(facts)
     const record = facts.requests.record!
+    const { marks } = facts.requests
     switch (step) {
       case 'stand aside':
         raft.becomeFollower(raft.term, NO_MEMBER)
@@ -284,6 +310,7 @@ export class Witness {
         return
       case 'append fresh entry':
         tenure.freshIndex = this.#appendEmpty()
+        tenure.freshMark = markOf(marks, partner)
         return
       case 'append claim entry':
         tenure.claimIndex = this.#appendEmpty()
@@ -292,6 +319,11 @@ export class Witness {
         return this.#prepareClaim(tenure)
       case 'drop claim':
         this.#isClaimPrepared = false
+        return
+      case 'confirm claim':
+        return this.#onClaimed(record, tenure.claim!.cause)
+      case 'abandon claim':
+        tenure.claim = undefined
         return
       case 'campaign':
         // It asks for no vote: a partner with a longer log would refuse, and end each candidacy before the claim is back.
@@ -303,7 +335,7 @@ export class Witness {
         raft.trace({ kind: 'witness', step: 'resigned' })
         return resign(raft, ABSTAIN_ELECTIONS * raft.config.electionTicks)
       case 'read':
-        return this.#requests.send({ kind: 'read' }, 'read')
+        return this.#requests.send({ kind: 'read', members: partner === NO_MEMBER ? [] : [self, partner] }, 'read')
       case 'take ticket':
         this.#ticket.stored = { id: record.id, partner, index: applied }
         return this.#requests.send({ kind: 'save', ticket: this.#ticket.stored }, 'save')
@@ -313,10 +345,14 @@ export class Witness {
       }
       case 'claim':
         return this.#swap(cause!, { ...record, term, holder: self, index: tenure.claimIndex ?? record.index })
+      case 'mark': {
+        const member = memberToMark(facts)!
+        return this.#requests.send({ kind: 'mark', tag: markOf(marks, member), member }, 'mark')
+      }
       case 'release':
-        return this.#swap('release', { ...record, term, holder: 'free', index })
+        return this.#swap('release', { ...record, term, holder: 'free', index, marks })
       case 'renew':
-        return this.#swap('rewrite', { ...record, term, index })
+        return this.#swap('rewrite', { ...record, term, index, marks: record.holder === 'free' ? marks : record.marks })
       case 'rewrite':
         return this.#swap('rewrite', record)
     }
@@ -430,7 +466,7 @@ export class Witness {
     const facts = this.#facts()
     const { ticket, partner, requests } = facts
     const hasTicket = ticket !== undefined
-    const hasRecord = hasTicket && requests.record?.id === ticket.id
+    const hasRecord = hasTicket && requests.record?.id === ticket.id && !hasMarkChanged(facts, partner)
     return {
       state: stateOf(facts),
       partner,

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { seededRandom, seedsToRun } from '#support/base.ts'
-import { EARLIER_HISTORY, clusterId, index, memberId, term } from '../../base/index.ts'
+import { EARLIER_HISTORY, clusterId, hexId, index, memberId, term } from '../../base/index.ts'
 import { type WitnessRecord, drawRecordNumber } from '../../core/raft/index.ts'
 import { decodeRecord, encodeRecord } from './record.ts'
 import { decodeTicket, encodeTicket } from './ticket.ts'
@@ -21,6 +21,7 @@ t.test('records and tickets come back as written, and no damaged one throws', as
       holder,
       index: at,
       nonce,
+      ...(random.chance(50) && { marks: { [hexId(self)]: '"a"', [hexId(partner)]: '"b"' } }),
     }
     const ticket = { id, partner, index: at }
     const formats = [

@@ -1,9 +1,9 @@
-// Does the I/O for the witness's rules (core/raft/witness.ts): reads and swaps the record, and stores the ticket.
+// Does the I/O for the witness's rules (core/raft/witness.ts): reads and swaps the record and marks, and stores the ticket.
 
 import { type MemberId, SerialQueue, errorText, hexId, untilAborted } from '../../base/index.ts'
-import type { Ticket, WitnessRequest, WitnessResponse } from '../../core/raft/index.ts'
+import type { RecordRead, Ticket, WitnessRequest, WitnessResponse } from '../../core/raft/index.ts'
 import type { Clock, LogStorage, Random, WitnessStore } from '../../env/index.ts'
-import { readRecord, swapRecord } from './record.ts'
+import { readMarks, readRecord, swapMark, swapRecord } from './record.ts'
 import { StoreCheck } from './store-check.ts'
 import { type TicketStorage, encodeTicket } from './ticket.ts'
 import { WriteTurns } from './write-turns.ts'
@@ -25,6 +25,7 @@ export class WitnessRequests {
   readonly #check: StoreCheck
   readonly #turns: WriteTurns
   #failure: string | undefined
+  #hasReadMarks = false
   /** Changes of the ticket run in order, or a slow save could bring back an erased ticket. */
   readonly #ticketChanges = new SerialQueue()
 
@@ -61,24 +62,41 @@ export class WitnessRequests {
     }
   }
 
-  async #ask(request: WitnessRequest & { kind: 'read' | 'swap' }, signal: AbortSignal): Promise<WitnessResponse> {
-    const { store } = this.#parts
+  async #ask(request: Exclude<WitnessRequest, { kind: 'save' }>, signal: AbortSignal): Promise<WitnessResponse> {
+    const { store, random } = this.#parts
     const { refusal } = this.#check
     if (refusal !== undefined) throw new Error(refusal)
     const usable = this.#check.untilUsable()
     if (request.kind === 'read') {
       // A read only starts the check. The next swap reports a failure.
       usable.catch(() => undefined)
-      return readRecord(store, signal)
+      return this.#read(request.members, signal)
     }
     await untilAborted(signal, usable).catch((cause: unknown) => {
       throw new Error(this.#check.doubt ?? errorText(cause), { cause })
     })
-    if (await this.#turns.take(signal, () => swapRecord(store, request.tag, request.record, signal))) {
+    // The read came before the check's result. A free record without marks could come back after a deletion.
+    if (request.kind === 'swap' && request.record.holder === 'free' && this.#check.needsMarks && !this.#hasReadMarks)
+      throw new Error(`the marks in ${store.url} have not been read yet`)
+    const write = (): Promise<boolean> =>
+      request.kind === 'mark'
+        ? swapMark(store, request, random, signal)
+        : swapRecord(store, request.tag, request.record, signal)
+    if (await this.#turns.take(signal, write)) {
       this.#failure = undefined
       return 'done'
     }
     throw new Error(`${store.url} refuses a write, although its condition names the version that was just read`)
+  }
+
+  async #read(members: readonly MemberId[], signal: AbortSignal): Promise<RecordRead> {
+    const { store } = this.#parts
+    const early = this.#check.needsMarks ? readMarks(store, members, signal) : undefined
+    const [read, earlyMarks] = await Promise.all([readRecord(store, signal), early])
+    const marks = earlyMarks ?? (read.record?.marks && (await readMarks(store, members, signal)))
+    signal.throwIfAborted()
+    this.#hasReadMarks = marks !== undefined
+    return { ...read, marks }
   }
 
   async #save(ticket: Ticket): Promise<WitnessResponse> {

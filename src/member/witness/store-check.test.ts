@@ -9,13 +9,14 @@ const ALL = { tag: true, absence: true }
 
 /** A store that heeds only some conditions, and like MinIO takes any ETag for a missing object. */
 function storeThat(heeds: typeof ALL, constantTag?: string): WitnessStore {
-  let object: StoredObject | undefined
+  const objects = new Map<string, StoredObject>()
   return {
     url: 's3://b/p',
-    read: async () => object,
-    swap: async (_, tag, bytes) => {
+    read: async (name) => objects.get(name),
+    swap: async (name, tag, bytes) => {
+      const object = objects.get(name)
       if (object !== undefined && object.tag !== tag && (tag === undefined ? heeds.absence : heeds.tag)) return false
-      object = { bytes, tag: constantTag ?? String(bytes), ageMs: 0 }
+      objects.set(name, { bytes, tag: constantTag ?? String(bytes), ageMs: 0 })
       return true
     },
   }
@@ -28,6 +29,7 @@ function withLosers(lose: () => boolean): WitnessStore {
   return {
     ...store,
     swap: async (...all) => {
+      if (all[0] !== 'probe') return store.swap(...all)
       const isRival = writers++ > 0
       const isDone = await store.swap(...all)
       writers--
@@ -59,6 +61,32 @@ t.test('a store must heed both kinds of condition, also at a second start', asyn
     }
   }
   t.equal(await verdictOn(storeThat(ALL, '"1"')), ignores, 'ETags that never change')
+})
+
+t.test('a store needs marks unless it refuses an ETag for a missing object, also at a second start', async (t) => {
+  const answering = (answer: () => Promise<boolean>): WitnessStore => {
+    const store = storeThat(ALL)
+    const isMissing = async (name: string, signal: AbortSignal) => (await store.read(name, signal)) === undefined
+    return {
+      ...store,
+      swap: async (name, tag, bytes, signal) =>
+        tag !== undefined && (await isMissing(name, signal)) ? answer() : store.swap(name, tag, bytes, signal),
+    }
+  }
+  const rows = [
+    ['accepts it', storeThat(ALL), true],
+    ['refuses it', answering(async () => false), false],
+    ['fails', answering(() => Promise.reject(new Error('InternalError'))), true],
+  ] as const
+  for (const [name, store, needsMarks] of rows) {
+    for (const start of [1, 2]) {
+      const clock = new HandClock()
+      const check = checkOf(store, clock)
+      await check.untilUsable()
+      await clock.until(() => check.doubt === undefined)
+      t.equal(check.needsMarks, needsMarks, `${name}, start ${start}`)
+    }
+  }
 })
 
 t.test('a store in which 18 of 200 rival writes succeed too is refused', async (t) => {

@@ -8,6 +8,8 @@
 // `usable`, since a member that restarts alone serves nothing until it has claimed. Protection is reported only when
 // `trusted`.
 //
+// A store that accepts an ETag for a missing object, as MinIO does, is fit, but needs marks (witness-decision.ts).
+//
 // The check has its own timeouts, and keeps what it has learnt when a request fails. Within the time of one request to
 // the witness, it would never end on a store that is distant or limits its rate.
 
@@ -44,6 +46,8 @@ export class StoreCheck {
   #racesLeft = RACES
   /** Conditions that the store has yet to refuse; undefined before the first race, which leaves an outdated tag. */
   #wrongTags: Set<string | undefined> | undefined
+  #outdatedTag = ''
+  #needsMarks = false
   #defect: typeof IGNORES | typeof RACY | undefined
   #failures = 0
   #lastFailure: string | undefined
@@ -56,6 +60,11 @@ export class StoreCheck {
   /** Why the store cannot hold a witness, if that is known. */
   get refusal(): string | undefined {
     return this.#defect && `${this.#parts.store.url} ${this.#defect}, so it cannot hold a witness`
+  }
+
+  /** Whether a write with an ETag may bring back a deleted object. Known once the store is usable. */
+  get needsMarks(): boolean {
+    return this.#needsMarks
   }
 
   /** Why the store is not trusted; undefined once it is. */
@@ -82,16 +91,33 @@ export class StoreCheck {
     if (this.#wrongTags === undefined) {
       if ((await this.#timed((signal) => this.#read(signal))) === undefined) await this.#writeInTurn(undefined)
       // An invented ETag would not show a store whose ETags stay the same when the content changes.
-      this.#wrongTags = new Set([undefined, await this.#race()])
+      this.#outdatedTag = await this.#race()
+      this.#wrongTags = new Set([undefined, this.#outdatedTag])
     }
+    const isLenient = this.#acceptsTagForMissing()
     // An error is a loss in a race, but proves nothing here.
     for (const tag of this.#wrongTags) {
       if (await this.#writeInTurn(tag)) this.#defect = IGNORES
       this.#wrongTags.delete(tag)
     }
+    this.#needsMarks = await isLenient
     this.#lastFailure = undefined
     // It rejects only when the member stops.
     this.#finish().catch(() => undefined)
+  }
+
+  /**
+   * Only such a write can create this object, so it also answers at later starts. After an error the answer is yes:
+   * marks work in every store, and a store that knows no better response to this write must not be refused for it.
+   */
+  #acceptsTagForMissing(): Promise<boolean> {
+    const { store } = this.#parts
+    const name = `${this.#parts.name}-missing`
+    return this.#timed(
+      async (signal) =>
+        (await store.swap(name, this.#outdatedTag, Buffer.from('\n'), signal)) ||
+        (await store.read(name, signal)) !== undefined,
+    ).catch(() => true)
   }
 
   async #finish(): Promise<void> {

@@ -78,6 +78,8 @@ export interface SimOptions {
   readonly witnessTrouble: number
   /** Percent of the restarts that name another store for the witness, or none. */
   readonly flagChanges: number
+  /** Percent of the witness's moves that delete the record. With any, the store is like MinIO, and has marks. */
+  readonly deletions: number
   /** Weight of proposals. Without any, a removed member can have the whole log. */
   readonly proposals: number
 }
@@ -135,6 +137,7 @@ export const drawOptions = (random: SeededRandom): SimOptions => {
     witnessTrouble: random.pick([0, 3, 15]),
     flagChanges: maybe(15),
     proposals: 60,
+    deletions: 0,
   }
 }
 

@@ -5,13 +5,16 @@ import { stripTypeScriptTypes } from 'node:module'
 import { RawNode } from '#src/core/raft/index.ts'
 import type { RaftConfig, RaftState } from '#src/core/raft/index.ts'
 import { MessageType } from '#src/core/raft/pb.ts'
+import type * as Decision from '#src/core/raft/witness-decision.ts'
 import type { Witness } from '#src/core/raft/witness.ts'
 import type { SimOptions } from './options.ts'
 import type { WorldHooks } from './world.ts'
 
+/** Pairs of a text of the code and its replacement. */
+export type Edits = readonly (readonly [RegExp, string])[]
+
 export interface Rule {
-  /** Pairs of a text of the code and its replacement. */
-  readonly edits: readonly (readonly [RegExp, string])[]
+  readonly edits: Edits
   /** Changes the node, for a part of the rule that lies outside the witness's file. */
   readonly tamper?: (node: RawNode) => void
   /** Options that make the failure likely, and the first seed that shows it. */
@@ -19,8 +22,12 @@ export interface Rule {
   readonly seed: number
 }
 
-const never = (condition: RegExp): Rule['edits'][number] => [condition, '(false)']
-const NO_FRESH_ENTRY: Rule['edits'] = [
+const never = (condition: RegExp): Edits[number] => [condition, '(false)']
+export const NO_OLD_LOG: Edits[number] = [
+  /\(record\.holder === 'free' \? lastTerm : term\) < record\.term \|\| lastIndex < record\.index/,
+  'false',
+]
+const NO_FRESH_ENTRY: Edits = [
   [/(?<=freshIndex = )this\.#appendEmpty\(\)/, '(raft.wantAppendToAll(), raft.log.lastIndex)'],
 ]
 
@@ -91,10 +98,7 @@ export const RULES: Readonly<Record<string, Rule>> = {
   'later-term': {
     seed: 6,
     options: CUT,
-    edits: [
-      never(/\(record\.term > facts\.term\)/),
-      [/\(record\.holder === 'free' \? lastTerm : term\) < record\.term \|\| lastIndex < record\.index/, 'false'],
-    ],
+    edits: [never(/\(record\.term > facts\.term\)/), NO_OLD_LOG],
   },
   'stop-first': {
     seed: 22,
@@ -153,11 +157,13 @@ export const FILES = ['witness-decision', 'witness-ticket', 'witness'].map((name
   import.meta.resolve(`#src/core/raft/${name}.ts`),
 )
 
-/** Returns hooks for members whose witness lacks the rule, and the assertions that would stop a run before its harm. */
-export async function without({ edits, tamper }: Rule): Promise<WorldHooks> {
-  const codes = FILES.map((url) =>
-    stripTypeScriptTypes(readFileSync(new URL(url), 'utf8')).replace(/^ +invariant\(.*$/gm, ''),
-  )
+const CODES = FILES.map((url) =>
+  stripTypeScriptTypes(readFileSync(new URL(url), 'utf8')).replace(/^ +invariant\(.*$/gm, ''),
+)
+
+/** Returns URLs of `FILES` with the edits, and without the assertions that would stop a run before its harm. */
+function edited(edits: Edits): string[] {
+  const codes = [...CODES]
   for (const [text, replacement] of edits) {
     const at = codes.findIndex((code) => text.test(code))
     if (at < 0) throw new Error(`the code of the witness no longer has ${String(text)}`)
@@ -171,7 +177,14 @@ export async function without({ edits, tamper }: Rule): Promise<WorldHooks> {
     })
     urls.set(url, `data:text/javascript;base64,${Buffer.from(code).toString('base64')}`)
   }
-  const changed = (await import(urls.get(FILES.at(-1)!)!)) as { Witness: typeof Witness }
+  return [...urls.values()]
+}
+
+export const decisionWith = (edits: Edits) => import(edited(edits)[0]!) as Promise<typeof Decision>
+
+/** Returns hooks for members whose witness lacks the rule. */
+export async function without({ edits, tamper }: Rule): Promise<WorldHooks> {
+  const changed = (await import(edited(edits).at(-1)!)) as { Witness: typeof Witness }
   return {
     makeNode(config: RaftConfig, state: RaftState): RawNode {
       const node = new RawNode({ ...config, witness: undefined }, state)

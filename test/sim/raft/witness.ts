@@ -2,8 +2,8 @@
 //
 // Requests and responses are delayed without limit, lost and repeated. A restart may name the other store, or none.
 
-import { index as toIndex } from '#src/base/index.ts'
-import type { RecordRead, WitnessRequest, WitnessResponse } from '#src/core/raft/index.ts'
+import { hexId, index as toIndex } from '#src/base/index.ts'
+import type { Marks, RecordRead, WitnessRequest, WitnessResponse } from '#src/core/raft/index.ts'
 import type { SimMember } from './member.ts'
 import { Violation } from './oracle.ts'
 import type { World } from './world.ts'
@@ -25,6 +25,9 @@ interface Travelling {
 export class SimWitness {
   readonly #world: World
   readonly #stores: RecordRead[] = [0, 1].map(() => ({ tag: undefined, record: undefined, ageMs: 0 }))
+  readonly #marks: Marks[] = [{}, {}]
+  /** Content of the marks. A repeated write has that of the first. */
+  readonly #contents = new Map<WitnessRequest, string>()
   #travelling: Travelling[] = []
 
   constructor(world: World) {
@@ -60,6 +63,10 @@ export class SimWitness {
     const { random, steps, healed } = world
     const movable = this.#travelling.filter((one) => (healed || one.lateUntil <= steps) && !this.#mustWait(one))
     if (movable.length === 0) return false
+    if (!healed && world.options.deletions > 0 && random.chance(world.options.deletions)) {
+      world.count('record deleted')
+      this.#stores[0] = { tag: undefined, record: undefined, ageMs: 0 }
+    }
     const one = random.pick(movable)
     const { member, request, response } = one
     if (!this.#hasTrouble() || request.kind === 'save') this.#travelling.splice(this.#travelling.indexOf(one), 1)
@@ -85,10 +92,19 @@ export class SimWitness {
     return (response !== undefined || request.kind === 'save') && !this.#world.isRunning(member)
   }
 
-  #serve(store: number, request: WitnessRequest & { kind: 'read' | 'swap' }): WitnessResponse {
+  #serve(store: number, request: Exclude<WitnessRequest, { kind: 'save' }>): WitnessResponse {
     const now = this.#stores[store]!
-    if (request.kind === 'read') return now
-    if (request.tag !== now.tag) return 'failed'
+    const marks = this.#marks[store]!
+    const isLenient = this.#world.options.deletions > 0
+    if (request.kind === 'read') return isLenient ? { ...now, marks } : now
+    const tag = request.kind === 'swap' ? now.tag : marks[hexId(request.member)]
+    if (request.tag !== tag && !(isLenient && tag === undefined)) return 'failed'
+    if (request.tag !== tag) this.#world.count('deleted record written')
+    if (request.kind === 'mark') {
+      const content = this.#contents.getOrInsert(request, `${this.#contents.size}`)
+      this.#marks[store] = { ...marks, [hexId(request.member)]: content }
+      return 'done'
+    }
     const { record } = request
     this.#world.note(0x3a8, store, () => `store ${store} holds ${textOf(record)}`)
     // Like an ETag, the tag depends only on the content.
@@ -125,9 +141,11 @@ export class SimWitness {
     const at = toIndex(oracle.maxApplied)
     const term = oracle.appliedAt(at)?.term
     if (term === undefined) return
-    for (const { record } of this.#stores) {
+    for (const [store, { record }] of this.#stores.entries()) {
       for (const { id, ticket, disk, retired } of members.values()) {
         const mayClaim = ticket?.id === record?.id && (record?.holder === 'free' || record?.holder === id)
+        const partner = hexId(ticket?.partner ?? id)
+        if (record?.marks !== undefined && record.marks[partner] !== this.#marks[store]![partner]) continue
         if (!mayClaim || retired || disk.compacted.index >= at || disk.term(at) === term) continue
         throw new Violation(`witness: member ${id} could claim the record, but lacks the committed entry ${term}/${at}`)
       }

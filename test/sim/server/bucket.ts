@@ -13,6 +13,8 @@ export const WITNESS = `--quorate-witness=${USUAL_URL}`
 /** Longest times for which a request is held up: until the partner's overtakes it, and beyond all timeouts. */
 const LATE_MS_MAX = [1500, 3000, 12_000]
 
+const isProbe = (name: string): boolean => name.startsWith('probe-')
+
 export class Bucket {
   /** Objects by their URL. One without `writtenMs` has no known age. */
   readonly objects = new Map<string, Omit<StoredObject, 'ageMs'> & { readonly writtenMs?: number }>()
@@ -28,7 +30,9 @@ export class Bucket {
    */
   troublePercent = 0
   ignoresConditions = false
-  /** Requests for the record, and those of the members' check of the store. */
+  /** Like MinIO, it accepts any ETag for a missing object. */
+  isLenient = false
+  /** Requests for the record and the marks, and those of the members' check of the store. */
   requests = 0
   checkRequests = 0
   /** Swaps that have yet to arrive. */
@@ -86,7 +90,7 @@ export class Bucket {
           const result = serve()
           respond(() => resolve(result))
         }
-        this[name === 'witness' ? 'requests' : 'checkRequests']++
+        this[isProbe(name) ? 'checkRequests' : 'requests']++
         signal.addEventListener('abort', () => reject(new Error(`${url}: no response`)))
         if (this.cut.has(host) || hasTrouble()) return
         const depart = (): void => {
@@ -101,8 +105,10 @@ export class Bucket {
       url,
       read: (name, signal) => send(name, signal, 0, () => this.#read(`${url}/${name}`)),
       swap: (name, tag, bytes, signal) =>
-        send(name, signal, name === 'witness' ? 1 : 0, () => {
-          if (!this.ignoresConditions && this.objects.get(`${url}/${name}`)?.tag !== tag) return false
+        send(name, signal, isProbe(name) ? 0 : 1, () => {
+          const object = this.objects.get(`${url}/${name}`)
+          const isUnchecked = this.ignoresConditions || (this.isLenient && object === undefined)
+          if (!isUnchecked && object?.tag !== tag) return false
           const writtenMs = this.#timeline.nowMs
           this.objects.set(`${url}/${name}`, { bytes, tag: createHash('md5').update(bytes).digest('hex'), writtenMs })
           if (name === 'witness' && (signal.aborted || clock.isEnded)) this.onLateSwap?.()
