@@ -57,7 +57,10 @@ export async function script(root, { banner = '', define, isLate, plugins = [], 
 const parts = (root) => ({
   name: 'parts',
   setup({ onResolve, onLoad }) {
-    onResolve({ filter: /\/s3\/witness-store\.ts$/ }, () => ({ path: WITNESS, namespace: 'witness' }))
+    // The witness's own script would otherwise only require itself.
+    onResolve({ filter: /\/s3\/witness-store\.ts$/ }, ({ kind }) =>
+      kind === 'entry-point' ? undefined : { path: WITNESS, namespace: 'witness' },
+    )
     onResolve({ filter: /./, namespace: 'witness' }, ({ path }) => ({ path, external: true }))
     onLoad({ filter: /./, namespace: 'witness' }, () => ({ contents: `module.exports = require('./witness.cjs')` }))
     onResolve({ filter: /./ }, (found) => {
