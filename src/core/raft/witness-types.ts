@@ -3,8 +3,8 @@
 import type { ClusterId, HistoryName, Index, MemberId, Term } from '../../base/index.ts'
 
 /**
- * The tags of the members' marks, by member ID in hex. A mark is an object beside the record that changes with each claim
- * of its member. It shows that claim even if the record is deleted, and then brought back by a late write.
+ * The tags of the members' marks, by member ID in hex. A mark is an object beside the record that changes with each
+ * claim of its member. It shows that claim even if the record is deleted, and then brought back by a late write.
  */
 export type Marks = Readonly<Record<string, string | undefined>>
 
@@ -104,6 +104,6 @@ export interface WitnessStatus {
   /** False while the cluster must not begin to serve. */
   readonly mayServe: boolean
   readonly hasTicket: boolean
-  /** Whether the last read has shown the record on the ticket, with its marks. A member that is alone stays so without. */
+  /** Whether the last read has shown the ticket's record, with its marks. A member that is alone stays so without. */
   readonly hasRecord: boolean
 }

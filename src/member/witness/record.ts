@@ -3,8 +3,8 @@
 //   {"quorateWitness":1,"url":"s3://b/p","cluster":"cdf81819","owner":"1769882400-8e9e05c52164694d",
 //    "id":1739,"term":4,"holder":"free","index":812,"nonce":90}
 //
-// `holder` is a member ID in hex, `free` or `new`. In a store that needs marks, `"marks":{"8e9e05c52164694d":"ETAG",...}`
-// follows. The mark of a member is the object `mark-ID`, which holds a random number.
+// `holder` is a member ID in hex, `free` or `new`. In a store that needs marks, `"marks":{"ID":"ETAG",...}` follows.
+// The mark of a member is the object `mark-ID`, which holds a random number.
 
 import {
   EARLIER_HISTORY,

@@ -1,4 +1,4 @@
-// Does the I/O for the witness's rules (core/raft/witness.ts): reads and swaps the record and marks, and stores the ticket.
+// Does the I/O for the witness's rules (core/raft/witness.ts): reads and writes the store, and saves the ticket.
 
 import { type MemberId, SerialQueue, errorText, hexId, untilAborted } from '../../base/index.ts'
 import type { RecordRead, Ticket, WitnessRequest, WitnessResponse } from '../../core/raft/index.ts'
