@@ -382,6 +382,35 @@ export const RELEASES: readonly Release[] = [
       authStore: { users: ['ann', 'root'], roles: ['app'] },
     },
   },
+  {
+    commit: '0e63f93',
+    dataVersion: 3,
+    hasArchive: true,
+    stored: {
+      revision: 217,
+      hash: 1827805596,
+      compactRevision: 100,
+      contents: {
+        180: '4078524d1b384168aeba9b2f7a55b5ac258e0756ada7247144c0a8df1e4338a3',
+        217: '09d2135b547c483c07c65ba10f17cb6516007253e420d4c0e3f8166756a78379',
+      },
+      member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:29379, false',
+      lease: { id: '3513a2fae5d6e3b1', keys: ['leased/one'] },
+      authStore: { users: ['ann', 'root'], roles: ['app'] },
+    },
+    encrypted: {
+      revision: 217,
+      hash: 3807374323,
+      compactRevision: 100,
+      contents: {
+        180: '284cb527c630be800f005be8c5203e7c8c65d85ab8dc969a6b66222644733bc0',
+        217: 'c93119c4aded84273a78c48a4b62f5a3c2551010f486a4a32f7e7db64ca19a85',
+      },
+      member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:29379, false',
+      lease: { id: '3513a2fae70097b3', keys: ['leased/one'] },
+      authStore: { users: ['ann', 'root'], roles: ['app'] },
+    },
+  },
 ]
 
 /** Commit of the release from which a rolling upgrade must work. */
