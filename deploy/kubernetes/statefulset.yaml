@@ -178,7 +178,7 @@ spec:
               quorate/cluster: etcd
       containers:
         - name: etcd
-          image: registry.example/quorate:0.12.0
+          image: registry.example/quorate:0.13.0
           imagePullPolicy: IfNotPresent
           command:
             - etcd

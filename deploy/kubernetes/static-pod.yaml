@@ -25,7 +25,7 @@ spec:
       type: RuntimeDefault
   containers:
     - name: etcd
-      image: registry.example/quorate:0.12.0
+      image: registry.example/quorate:0.13.0
       imagePullPolicy: IfNotPresent
       command:
         - etcd
