@@ -54,9 +54,6 @@ export function peerQueryService(
           response.server = member.cluster.reportedVersion
           response.supported = member.status().version
           response.cluster = member.clusterVersion ?? ''
-          // Only 0.11.0 reads these two.
-          response.hasAccounts = true
-          response.hasDowngrades = true
           call.respond(response)
         },
       }),

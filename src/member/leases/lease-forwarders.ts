@@ -58,7 +58,7 @@ export function createLeaseForwarders(
     renews: boolean,
     resultOf: (ttl: number, grantedTtl: number) => T,
   ): Promise<LeaderResult<LeaseBatchResults<T>>> {
-    const request = messageOf(quoratepeer.LeaseBatchRequest, { ids, renews, completes: true })
+    const request = messageOf(quoratepeer.LeaseBatchRequest, { ids, renews })
     const result = await leaderCalls.ask({
       method: methods.leaseBatch,
       request,

@@ -315,7 +315,6 @@ t.test('refuses a snapshot that differs from the announced one', async (t) => {
     const isGood = want === SnapshotCode.SNAPSHOT_OK
     if (typeof want === 'string') matches(t, call.end_, { message: new RegExp(want) }, name)
     else t.equal(call.sent.at(-1)?.result?.code, want, name)
-    if (isGood) t.equal(call.sent.find(({ accept }) => accept)?.accept?.needsNoSha256, true)
     t.equal(log.includes('finish'), isGood, name)
     if (log.length > 0) t.equal(log.at(-1), isGood ? 'finish' : 'abort', name)
     t.ok(log.filter((word) => word !== 'write').length <= 1, name)

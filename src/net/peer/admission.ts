@@ -164,7 +164,8 @@ export class AdmittedStreams implements ClusterView {
     // Do not log expected refusals: we are still starting, or the dialer only probes for our identity.
     if (code === PeerCode.NOT_READY || hello.lane === Lane.LANE_PROBE) return
     if (code === PeerCode.ORIGIN_MISMATCH) return this.#members.onOtherOrigin(hello.fromId, hello)
-    if (refusesRelease(this.#context.options, hello, code)) return this.#members.onOlderRelease(hello.fromId, hello)
+    if (refusesRelease(this.#context.options, hello, code))
+      return this.#members.onOlderRelease(hello.fromId, hello.release)
     const [message, fields] = refusalLog(code, this.#context.options, hello)
     this.#warnings.warn(`${code} ${hello.fromId}`, message, fields)
   }

@@ -129,7 +129,7 @@ export interface NetworkHooks {
   /** Tells whether the member has an open stream to us. */
   hears(id: MemberId): boolean
   /** A handshake with the member, in either direction, was refused because its release is too old. */
-  onOlderRelease(id: MemberId, process: Pick<quoratepeer.Hello, 'release' | 'incarnationId'>): void
+  onOlderRelease(id: MemberId, release: string): void
   /** A member of our cluster reports that we were removed. */
   onRemoved(): void
   /**

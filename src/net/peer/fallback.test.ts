@@ -32,7 +32,7 @@ const status =
 async function startProxied(t: Test, react: Reaction, ofA: Partial<PeerNetworkOptions> = {}) {
   const version = unaryMethod({
     ...methods.version,
-    handle: (_request, call) => call.respond(Object.assign(new quoratepeer.VersionResponse(), { hasAccounts: true })),
+    handle: (_request, call) => call.respond(Object.assign(new quoratepeer.VersionResponse(), { server: '3.7.0' })),
   })
   let options: PeerNetworkOptions | undefined
   const a = await startMember(1, { ...ofA, create: (given) => createPeerNetwork((options = given)) })
@@ -92,10 +92,10 @@ const REACTIONS: Readonly<Record<string, Reaction>> = {
 for (const [what, react] of Object.entries(REACTIONS)) {
   t.test(`lanes, queries and probes use the tunnel after ${what}`, async (t) => {
     const { a, b, endpoint, link, options } = await startProxied(t, react)
-    matches(t, await queryPeer(options, endpoint, methods.version, REQUEST, FAR_MS), { hasAccounts: true })
+    matches(t, await queryPeer(options, endpoint, methods.version, REQUEST, FAR_MS), { server: '3.7.0' })
     link()
     await connected(a, b)
-    matches(t, await a.network.query(b.id, methods.version, REQUEST, FAR_MS), { hasAccounts: true })
+    matches(t, await a.network.query(b.id, methods.version, REQUEST, FAR_MS), { server: '3.7.0' })
     t.equal(await a.network.linkInspector!.occupantOf(endpoint.urls[0]!), 'member')
     matches(t, a.network.linkInspector!.links(), [{ works: true, dialError: '', detour: '' }])
   })
@@ -121,7 +121,7 @@ t.test('a link leaves the tunnel if the proxy failed only because its member was
   await until(() => a.log.count(TUNNEL_LINE) > 0)
   await until(() => proxy.tunnels.size === 0)
   await connected(a, b)
-  matches(t, await a.network.query(b.id, methods.version, REQUEST, FAR_MS), { hasAccounts: true })
+  matches(t, await a.network.query(b.id, methods.version, REQUEST, FAR_MS), { server: '3.7.0' })
   t.equal(proxy.tunnels.size, 0)
 })
 

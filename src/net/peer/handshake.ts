@@ -5,7 +5,7 @@ import type { LogFields } from '../../env/index.ts'
 import { quoratepeer } from '../../proto/index.ts'
 import { PEER_LIMITS } from './limits.ts'
 import type { PeerNetworkOptions } from './options.ts'
-import { OLDER_RELEASE_TEXT, isFromOlderRelease } from './release.ts'
+import { OLDER_RELEASE_TEXT, isOlderRelease } from './release.ts'
 
 export const { PeerCode, Lane, Past } = quoratepeer
 export type PeerCode = quoratepeer.PeerCode
@@ -45,7 +45,6 @@ export function buildHello(
   hello.minClusterVersion = options.minClusterVersion
   hello.incarnationId = incarnationId
   hello.peerUrls = [...options.peerUrls]
-  hello.maxFrameBytes = PEER_LIMITS.frameBytes
   return Object.assign(hello, failoverOf(options), buildOriginAndServedFields(options, to))
 }
 
@@ -77,8 +76,6 @@ export function buildHelloAck(
   ack.minClusterVersion = options.minClusterVersion
   ack.creditBytes = creditBytes
   ack.vouches = code === PeerCode.ACCEPTED && options.history?.judge(hello.history, hello.fromId) === 'vouched'
-  ack.hasAccounts = true
-  ack.hasDowngrades = true
   if (code === PeerCode.DUPLICATE_INCARNATION) ack.retryAfterMs = PEER_LIMITS.refusedRedialMs
   return Object.assign(ack, failoverOf(options))
 }
@@ -121,7 +118,7 @@ export function checkHello(
   if (cluster.hasOtherIncarnation(fromId, hello.incarnationId)) return PeerCode.DUPLICATE_INCARNATION
   if (fromId === options.memberId) return PeerCode.DUPLICATE_INCARNATION
   // Checked late, because this refusal also closes our lanes to the member. A stray process must not cause that.
-  if (isFromOlderRelease(hello)) return PeerCode.INCOMPATIBLE_VERSION
+  if (isOlderRelease(hello.release)) return PeerCode.INCOMPATIBLE_VERSION
   if (!cluster.isMember(fromId) && !(areUrls(hello.peerUrls) && cluster.adopt(hello))) return PeerCode.UNKNOWN_MEMBER
   return PeerCode.ACCEPTED
 }

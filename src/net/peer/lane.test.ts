@@ -3,7 +3,7 @@
 import { type AddressInfo, type Socket, createServer } from 'node:net'
 import t from 'tap'
 import { until } from '#support/base.ts'
-import { index } from '../../base/index.ts'
+import { BUILD, index } from '../../base/index.ts'
 import { type StreamCall, type StreamHandler, streamMethod } from '../../env/index.ts'
 import { quoratepeer, raftpb } from '../../proto/index.ts'
 import { listenSpecs } from '../address.ts'
@@ -58,7 +58,7 @@ class PlayedStream implements StreamHandler<ReceivedFrame> {
     const reply = new LaneReply()
     reply.ack = Object.assign(
       new quoratepeer.HelloAck(),
-      { clusterId: CLUSTER, memberId: 2n, creditBytes: 1 << 20 },
+      { clusterId: CLUSTER, memberId: 2n, creditBytes: 1 << 20, release: BUILD.version },
       fields,
     )
     this.call.send(reply)
@@ -141,21 +141,17 @@ const isActive = (a: TestMember, b: TestMember['id']) => () => a.network.activeS
 t.test('stays closed to a process of an older release, and opens to the next one', async (t) => {
   const { a, b, clock, stream } = await setup(t)
   const isOlder = (): boolean => a.network.linkInspector!.links()[0]!.isOlder === true
-  const refused: Partial<quoratepeer.HelloAck>[] = [
-    { release: '0.9.0', incarnationId: 7n },
-    { release: '', incarnationId: 7n },
-    { release: '', incarnationId: 0n },
-  ]
-  for (const [i, fields] of refused.entries()) {
+  const refused = ['0.11.0', '']
+  for (const [i, release] of refused.entries()) {
     const control = await stream('Control', i + 1)
-    control.ack(fields)
+    control.ack({ release })
     await until(() => control.isOver)
     t.ok(isOlder())
     t.equal(openLanes(a), 0)
     clock.advance(2 * PEER_LIMITS.refusedRedialMs)
   }
-  // 0.11.0 does not name itself, and may be unable to dial us.
-  ;(await stream('Control', refused.length + 1)).ack({ release: '', incarnationId: 8n })
+  // The upgraded member may be unable to dial us.
+  ;(await stream('Control', refused.length + 1)).ack()
   await until(isActive(a, b))
   t.notOk(isOlder())
 })
@@ -171,7 +167,7 @@ t.test('the handshake identifies the dialer', async (t) => {
     toId: 2n,
     serverVersion: '3.7.0',
     peerUrls: [a.url],
-    maxFrameBytes: 255 * 1024 * 1024,
+    release: BUILD.version,
   })
   t.equal(streams.length, 1, 'the append lane waits for the first')
   t.equal(a.network.activeSinceMs(b), undefined)

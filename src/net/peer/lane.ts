@@ -29,7 +29,7 @@ import { tunnelTimeoutText } from './http-tunnel.ts'
 import { PEER_LIMITS } from './limits.ts'
 import { isProposal, isUrgent } from './messages.ts'
 import type { PeerInstruments } from './peer-metrics.ts'
-import { OLDER_RELEASE_TEXT } from './release.ts'
+import { OLDER_RELEASE_TEXT, isOlderRelease } from './release.ts'
 import { Tunnels } from './tunnel.ts'
 
 export interface LaneOwner {
@@ -43,8 +43,6 @@ export interface LaneOwner {
   onFailed(lane: Lane, route: Route, failure: DialFailure, hasResponded: boolean): void
   /** Called when an open lane broke. */
   onBroken(lane: Lane, failure: DialFailure): void
-  /** Tells whether the process that sent `ack` runs a release that is too old. */
-  isOlder(ack: quoratepeer.HelloAck): boolean
   onRoundTrip(seconds: number, driftMs: number): void
 }
 
@@ -350,9 +348,9 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
       return
     }
     if (ack.vouches) options.history?.adopt(ack.history)
-    if (!this.#owner.isOlder(ack)) return this.#open(ack.creditBytes)
+    if (!isOlderRelease(ack.release)) return this.#open(ack.creditBytes)
     this.refuseOlder()
-    this.#hooks.onOlderRelease(this.#owner.id, ack)
+    this.#hooks.onOlderRelease(this.#owner.id, ack.release)
   }
 
   #open(creditBytes: number): void {

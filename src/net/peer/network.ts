@@ -315,14 +315,14 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkInspector, NetworkHooks
     this.#context.options.clock.afterCallback(() => this.#receiver?.onGone?.(id))
   }
 
-  onOlderRelease(id: MemberId, { release, incarnationId }: Pick<quoratepeer.Hello, 'release' | 'incarnationId'>): void {
+  onOlderRelease(id: MemberId, release: string): void {
     this.#warnings.warn(`${id} release`, 'refused a member of an older release', {
       'local-member-id': hexId(this.#context.options.memberId),
       'remote-peer-id': hexId(id),
       'remote-peer-release': release || `before ${OLDEST_PEER_RELEASE}`,
       remedy: OLDER_RELEASE_TEXT,
     })
-    this.#peers.get(id)?.refuseOlder(incarnationId)
+    this.#peers.get(id)?.refuseOlder()
     this.#context.options.onOlderRelease?.()
   }
 

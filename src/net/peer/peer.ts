@@ -16,7 +16,6 @@ import { isForAppendLane, isProposal } from './messages.ts'
 import type { PeerOrigin, LinkReport } from './options.ts'
 import { PeerLiveness } from './peer-liveness.ts'
 import { QueryLane } from './queries.ts'
-import { isOlderRelease } from './release.ts'
 import { Routes, type RoutesOwner } from './routes.ts'
 import type { AcceptedControlLane } from './tunnel.ts'
 
@@ -46,8 +45,8 @@ export class Peer implements LaneOwner, RoutesOwner {
   #duplicateSinceMs: number | undefined
   /** Set while the member speaks etcd's protocol, so that our lanes to it are not dialled. */
   #isResting = false
-  /** Incarnation ID of the member's process, while it is refused because its release is too old. */
-  #olderIncarnation: bigint | undefined
+  /** Set while the member is refused because its release is too old. */
+  #isOlder = false
   #probedMs: number
 
   constructor(context: PeerContext, hooks: NetworkHooks, id: MemberId, urls: readonly string[], isStranger: boolean) {
@@ -104,26 +103,26 @@ export class Peer implements LaneOwner, RoutesOwner {
       dialedAt: hello === undefined || (hello.isDetour && hello.dialedUrl === '') ? undefined : hello.dialedUrl,
       isDuplicate: this.#duplicateSinceMs !== undefined || this.#context.isCopy,
       ...(this.otherOrigin && { otherOrigin: this.otherOrigin }),
-      ...(this.#olderIncarnation !== undefined && { isOlder: true }),
+      ...(this.#isOlder && { isOlder: true }),
     }
   }
 
   /** Returns the route for a snapshot: one that works, or the first one to try. An older release gets none. */
   get snapshotRoute(): Route | undefined {
     if (this.#control.isOpen) return this.#control.route
-    return this.#olderIncarnation === undefined ? this.routes[0] : undefined
+    return this.#isOlder ? undefined : this.routes[0]
   }
 
   /** Called when we have accepted a stream of the member. */
   onHeard(hello: quoratepeer.Hello): void {
-    this.#olderIncarnation = undefined
+    this.#isOlder = false
     this.liveness.onMet(hello)
     this.start()
   }
 
-  /** Sends nothing more to the member's process `incarnationId`, whose release is too old. */
-  refuseOlder(incarnationId: bigint): void {
-    this.#olderIncarnation = incarnationId
+  /** Sends nothing more to the member, whose release is too old, until a handshake shows a newer one. */
+  refuseOlder(): void {
+    this.#isOlder = true
     for (const lane of [this.#control, this.#append]) if (lane.isOpen) lane.refuseOlder()
   }
 
@@ -150,7 +149,8 @@ export class Peer implements LaneOwner, RoutesOwner {
     this.#control.stop()
     this.#append.stop()
     this.#routes.reset()
-    this.#duplicateSinceMs = this.#olderIncarnation = undefined
+    this.#duplicateSinceMs = undefined
+    this.#isOlder = false
     this.#health.deactivate(undefined)
   }
 
@@ -233,7 +233,8 @@ export class Peer implements LaneOwner, RoutesOwner {
 
   onOpen(lane: Lane): void {
     if (lane !== this.#control) return
-    this.otherOrigin = this.#olderIncarnation = undefined
+    this.otherOrigin = undefined
+    this.#isOlder = false
     this.#health.activate()
     const route = lane.route!
     void this.#fallback.onOpen(route)
@@ -288,13 +289,6 @@ export class Peer implements LaneOwner, RoutesOwner {
     // For fast failover, redial at once: a refused dial shows that the process has ended. A lane that broke right after
     // opening waits as usual, to avoid a busy loop.
     if (options.failsOverFast === true && openMs >= PEER_LIMITS.redialMs) this.start()
-  }
-
-  isOlder({ release, incarnationId }: quoratepeer.HelloAck): boolean {
-    if (release !== '') return isOlderRelease(release)
-    // 0.11.0 responds like the releases before it, so only a hello tells them apart. The refusal holds for the process
-    // that sent it: the next one may be upgraded, and unable to dial us. The first releases send no incarnation ID here.
-    return this.#olderIncarnation !== undefined && [this.#olderIncarnation, 0n].includes(incarnationId)
   }
 
   onRoundTrip(seconds: number, driftMs: number): void {

@@ -91,8 +91,9 @@ function refusalOf(call: ServerCall, request: unknown, guard: QueryGuard): Statu
   if (originsDiffer(guard.origin, parseOrigin(metadata.get(ORIGIN)))) return WRONG_ORIGIN
   if (guard.history?.acceptsQuery(metadata.get(HISTORY) ?? '') === false) return WRONG_ORIGIN
   if (guard.isRemoved(from as MemberId)) return REMOVED
-  // A query without a release passes, because 0.11.0 sends none.
-  if (isOlderRelease(metadata.get(RELEASE) ?? '')) return OLDER_RELEASE
+  // A joiner that names no release would report this refusal as "no member answers". The handshake tells it the remedy.
+  const release = metadata.get(RELEASE)
+  if (release !== undefined && isOlderRelease(release)) return OLDER_RELEASE
   return idOf(metadata.get(TO)) === guard.memberId ? guard.checkSender?.(from as MemberId, call, request) : WRONG_MEMBER
 }
 

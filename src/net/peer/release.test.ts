@@ -3,12 +3,11 @@ import t from 'tap'
 import { seededRandom, until } from '#support/base.ts'
 import { matches } from '#support/match.ts'
 import { type TestMember, connected, join, message, startMember } from '#support/net/peer.ts'
-import { messageOf, quoratepeer, raftpb } from '../../proto/index.ts'
+import { type quoratepeer, raftpb } from '../../proto/index.ts'
 import { PeerContext } from './context.ts'
 import { GrpcPeerNetwork } from './network.ts'
-import { OLDER_RELEASE_TEXT, OLDEST_PEER_RELEASE, isFromOlderRelease, isOlderRelease } from './release.ts'
+import { OLDER_RELEASE_TEXT, OLDEST_PEER_RELEASE, isOlderRelease } from './release.ts'
 
-const MIB = 1024 * 1024
 const REFUSED = 'refused a member of an older release'
 const IGNORED = 'request sent was ignored by remote peer due to server version incompatibility'
 
@@ -23,15 +22,10 @@ const startSending = (fields: Partial<quoratepeer.Hello>): Promise<TestMember> =
     },
   })
 
-t.test('a hello without a release passes only with the frame size of 0.11.0', async (t) => {
-  const isOlder = (release: string, maxFrameBytes: number): boolean =>
-    isFromOlderRelease(messageOf(quoratepeer.Hello, { release, maxFrameBytes }))
-  t.same(
-    [0, 16 * MIB, 255 * MIB, 512 * MIB].map((bytes) => isOlder('', bytes)),
-    [true, true, false, true],
-  )
-  for (const release of [OLDEST_PEER_RELEASE, '0.100.0', '1.0.0-rc.1', 'unknown']) t.notOk(isOlder(release, 0), release)
-  for (const release of ['0.9.0', '0.10.7']) t.ok(isOlder(release, 255 * MIB), release)
+t.test('a release without a name is older, and an unbundled build is not', async (t) => {
+  for (const release of ['', '0.9.0', '0.11.7']) t.ok(isOlderRelease(release), release)
+  for (const release of [OLDEST_PEER_RELEASE, '0.100.0', '1.0.0-rc.1', 'unknown'])
+    t.notOk(isOlderRelease(release), release)
 })
 
 t.test('releases are ordered by their numbers, not their text', async (t) => {
@@ -44,14 +38,14 @@ t.test('releases are ordered by their numbers, not their text', async (t) => {
 })
 
 t.test('an older member is told the remedy, and gets no messages and no snapshot', async (t) => {
-  const [a, b] = [await startMember(1), await startSending({ release: '0.9.0' })]
+  const [a, b] = [await startMember(1), await startSending({ release: '' })]
   t.teardown(() => Promise.all([a.close(), b.close()]))
-  // Our lanes open first, as they do to a release whose response does not name it.
+  // Only the hellos of this member are old, so our lanes open first, and its hello has to close them.
   a.network.setPeers([{ id: b.id, urls: [b.url] }], [])
   await until(() => b.log.count(IGNORED) > 0)
   matches(t, b.log.lines.find(({ message }) => message === IGNORED)!.fields, { error: OLDER_RELEASE_TEXT })
   matches(t, a.log.lines.find(({ message }) => message === REFUSED)!.fields, {
-    'remote-peer-release': '0.9.0',
+    'remote-peer-release': `before ${OLDEST_PEER_RELEASE}`,
     remedy: OLDER_RELEASE_TEXT,
   })
   matches(t, a.network.linkInspector!.links(), [{ works: false, isOlder: true, dialError: OLDER_RELEASE_TEXT }])
@@ -63,8 +57,8 @@ t.test('an older member is told the remedy, and gets no messages and no snapshot
   t.equal(a.log.count(REFUSED), 1)
 })
 
-t.test('a member of 0.11.0 is accepted', async (t) => {
-  const [a, b] = [await startMember(1), await startSending({ release: '' })]
+t.test('a member of the release before is accepted', async (t) => {
+  const [a, b] = [await startMember(1), await startSending({ release: OLDEST_PEER_RELEASE })]
   t.teardown(() => Promise.all([a.close(), b.close()]))
   join(a, b)
   await connected(a, b)

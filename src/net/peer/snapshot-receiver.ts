@@ -244,13 +244,7 @@ export class AcceptedSnapshot implements StreamHandler<quoratepeer.SnapshotFrame
   /** Writes and verifies all chunks. */
   async #copy(writer: IncomingSnapshotWriter, transferId: bigint): Promise<number> {
     const { snapshotWindowBytes: windowBytes, snapshotChunkBytes: maxChunkBytes } = PEER_LIMITS
-    const accept = messageOf(quoratepeer.SnapshotAccept, {
-      transferId,
-      windowBytes,
-      maxChunkBytes,
-      needsNoSha256: true,
-    })
-    this.#reply({ accept })
+    this.#reply({ accept: messageOf(quoratepeer.SnapshotAccept, { transferId, windowBytes, maxChunkBytes }) })
     let takenBytes = 0
     let toldBytes = 0
     for (;;) {

@@ -394,8 +394,6 @@ export const LeaseTimeToLiveResponseCodec: WireCodec<LeaseTimeToLiveResponse> = 
 export class LeaseBatchRequest {
   ids: LeaseId[] = []
   renews: boolean = false
-  /** Always true, and read only by 0.11.0, which else gives no result while its disk is behind. */
-  completes: boolean = false
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -416,10 +414,6 @@ export function readLeaseBatchRequest(r: Reader, end: number, m: LeaseBatchReque
         m.renews = r.bool(end)
         break
       }
-      case 24: {
-        m.completes = r.bool(end)
-        break
-      }
       default:
         r.skip(tag, end)
     }
@@ -428,10 +422,6 @@ export function readLeaseBatchRequest(r: Reader, end: number, m: LeaseBatchReque
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeLeaseBatchRequest(w: Writer, m: LeaseBatchRequest): void {
-  if (m.completes) {
-    w.bool(m.completes)
-    w.varint32(24)
-  }
   if (m.renews) {
     w.bool(m.renews)
     w.varint32(16)
@@ -575,9 +565,6 @@ export class VersionResponse {
   server: string = ''
   /** Empty while undecided. */
   cluster: string = ''
-  /** Both always true, and read only by 0.11.0, which else refuses the first user, and downgrades. */
-  hasAccounts: boolean = false
-  hasDowngrades: boolean = false
   /** Highest version that the member supports, `major.minor.patch`; empty from etcd. */
   supported: string = ''
 }
@@ -601,14 +588,6 @@ export function readVersionResponse(r: Reader, end: number, m: VersionResponse):
         m.cluster = r.string(end, 'quoratepeer.VersionResponse.cluster')
         break
       }
-      case 32: {
-        m.hasAccounts = r.bool(end)
-        break
-      }
-      case 40: {
-        m.hasDowngrades = r.bool(end)
-        break
-      }
       case 50: {
         m.supported = r.string(end, 'quoratepeer.VersionResponse.supported')
         break
@@ -624,14 +603,6 @@ export function writeVersionResponse(w: Writer, m: VersionResponse): void {
   if (m.supported !== '') {
     w.string(m.supported)
     w.varint32(50)
-  }
-  if (m.hasDowngrades) {
-    w.bool(m.hasDowngrades)
-    w.varint32(40)
-  }
-  if (m.hasAccounts) {
-    w.bool(m.hasAccounts)
-    w.varint32(32)
   }
   if (m.cluster !== '') {
     w.string(m.cluster)
@@ -1018,8 +989,6 @@ export class JoinMemberRequest {
   replicaLearnersMax: number = 0
   /** The member's cluster token. A request of a running member has none, and is not checked. */
   token: string = ''
-  /** True beside `token`, and read only by 0.11.0, which else skips the check. */
-  hasToken: boolean = false
   proof: RootProof | undefined = undefined
 }
 
@@ -1052,10 +1021,6 @@ export function readJoinMemberRequest(r: Reader, end: number, m: JoinMemberReque
         m.token = r.string(end, 'quoratepeer.JoinMemberRequest.token')
         break
       }
-      case 56: {
-        m.hasToken = r.bool(end)
-        break
-      }
       case 66: {
         const stop = r.enter(end)
         readRootProof(r, stop, (m.proof ??= new RootProof()))
@@ -1075,10 +1040,6 @@ export function writeJoinMemberRequest(w: Writer, m: JoinMemberRequest): void {
     writeRootProof(w, m.proof)
     w.length(size)
     w.varint32(66)
-  }
-  if (m.hasToken) {
-    w.bool(m.hasToken)
-    w.varint32(56)
   }
   if (m.token !== '') {
     w.string(m.token)
@@ -1413,8 +1374,6 @@ export class Hello {
   incarnationId: bigint = 0n
   /** URLs at which the dialer can be reached. */
   peerUrls: string[] = []
-  /** The largest frame that the dialer accepts. 0.11.0 sends no larger one, and is recognized by this value. */
-  maxFrameBytes: number = 0
   /** The URL that was dialled; empty inside a callback. */
   dialedUrl: string = ''
   /** The stream did not come by a URL of the dialer's member list. */
@@ -1432,7 +1391,7 @@ export class Hello {
   origin: string = ''
   /** The dialer's release of quorate (src/net/peer/release.ts); empty up to 0.11.0. */
   release: string = ''
-  /** The dialer's claim about its history (src/base/origin.ts); empty up to 0.11.0. */
+  /** The dialer's claim about its history (src/base/origin.ts). */
   history: string = ''
 }
 
@@ -1475,10 +1434,6 @@ export function readHello(r: Reader, end: number, m: Hello): void {
       }
       case 74: {
         addPeerItem(m.peerUrls, r.string(end, 'quoratepeer.Hello.peer_urls'))
-        break
-      }
-      case 80: {
-        m.maxFrameBytes = r.uint32(end)
         break
       }
       case 90: {
@@ -1568,10 +1523,6 @@ export function writeHello(w: Writer, m: Hello): void {
   if (m.dialedUrl !== '') {
     w.string(m.dialedUrl)
     w.varint32(90)
-  }
-  if (m.maxFrameBytes !== 0) {
-    w.varint32(m.maxFrameBytes)
-    w.varint32(80)
   }
   for (let i = m.peerUrls.length - 1; i >= 0; i--) {
     w.string(m.peerUrls[i]!)
@@ -1675,9 +1626,6 @@ export class HelloAck {
   /** Bytes of batches that the dialer may send before it gets more credit. */
   creditBytes: number = 0
   retryAfterMs: number = 0
-  /** Like in VersionResponse. */
-  hasAccounts: boolean = false
-  hasDowngrades: boolean = false
   /** Like in Hello. */
   incarnationId: bigint = 0n
   failsOverFast: boolean = false
@@ -1726,14 +1674,6 @@ export function readHelloAck(r: Reader, end: number, m: HelloAck): void {
       }
       case 64: {
         m.retryAfterMs = r.uint32(end)
-        break
-      }
-      case 72: {
-        m.hasAccounts = r.bool(end)
-        break
-      }
-      case 80: {
-        m.hasDowngrades = r.bool(end)
         break
       }
       case 88: {
@@ -1815,14 +1755,6 @@ export function writeHelloAck(w: Writer, m: HelloAck): void {
   if (m.incarnationId !== 0n) {
     w.int64(m.incarnationId)
     w.varint32(88)
-  }
-  if (m.hasDowngrades) {
-    w.bool(m.hasDowngrades)
-    w.varint32(80)
-  }
-  if (m.hasAccounts) {
-    w.bool(m.hasAccounts)
-    w.varint32(72)
   }
   if (m.retryAfterMs !== 0) {
     w.varint32(m.retryAfterMs)
@@ -2733,8 +2665,6 @@ export class SnapshotAccept {
   /** Bytes that may be sent beyond the confirmed ones. */
   windowBytes: number = 0
   maxChunkBytes: number = 0
-  /** Always true, and read only by 0.11.0, which else hashes the snapshot for nothing. */
-  needsNoSha256: boolean = false
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -2754,10 +2684,6 @@ export function readSnapshotAccept(r: Reader, end: number, m: SnapshotAccept): v
         m.maxChunkBytes = r.uint32(end)
         break
       }
-      case 32: {
-        m.needsNoSha256 = r.bool(end)
-        break
-      }
       default:
         r.skip(tag, end)
     }
@@ -2766,10 +2692,6 @@ export function readSnapshotAccept(r: Reader, end: number, m: SnapshotAccept): v
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeSnapshotAccept(w: Writer, m: SnapshotAccept): void {
-  if (m.needsNoSha256) {
-    w.bool(m.needsNoSha256)
-    w.varint32(32)
-  }
   if (m.maxChunkBytes !== 0) {
     w.varint32(m.maxChunkBytes)
     w.varint32(24)

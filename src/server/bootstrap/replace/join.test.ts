@@ -54,7 +54,6 @@ const setup = (outcomes: Record<string, Answer[]>, members: readonly MemberRecor
       peerUrls: [urlOf(3n)],
       isRunning: false,
       token: 'prod',
-      hasToken: true,
     })
     asked.push({ by: as.memberId, to: id, durable: records.at(-1)?.newId })
     const left = outcomes[String(id)] ?? [silent]

@@ -142,7 +142,6 @@ async function requestJoin(
   const request = new quoratepeer.JoinMemberRequest()
   request.id = newId
   request.name = name
-  request.hasToken = true
   request.token = token
   request.peerUrls = [...peerUrls]
   request.replicaLearnersMax = isVoter ? 0 : flags['max-learners']
