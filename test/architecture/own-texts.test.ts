@@ -56,7 +56,6 @@ const FOREIGN: Record<string, Phrases> = {
     'net/rafthttp/stream-reader.ts': ['cluster ID mismatch', 'incompatible version'],
     'tools/cli/status/status.ts': [/^memberID:(\d+) alarm:(\w+)/],
   },
-  '0.11.0, whose words no longer change': { 'api/status/journal.ts': ['accept more data'] },
   'other libraries, and S3': {
     's3/errors.ts': ['did not establish a connection', 'kms:', /^Unknown(Error)?$|Deserialization error/],
     'server/config/yaml-dialect.ts': ['Comments must be separated'],

@@ -4,7 +4,7 @@
 //
 //   quorate-backup: archive=1f2e3d4c lag-ms=1200 reasons=log_failed,behind
 //
-// `quorate backup dismiss` uses the same header, and so needs the same permission. Releases before 0.10.0 ignore it.
+// `quorate backup dismiss` uses the same header, and so needs the same permission.
 //
 //   quorate-backup: dismiss=1f2e3d4c
 

@@ -6,9 +6,6 @@ import { parseWitness } from './witness.ts'
 
 const listOf = (value: unknown): JsonFields[] => (Array.isArray(value) ? value.map(recordOf) : [])
 
-/** 0.11.0 sends no codes. Without this one, `status` would call its member healthy while a limit refuses its writes. */
-const SIZE_TASK_0_11 = 'accept more data'
-
 /** Keeps only well-formed fields, since the response may come from another release. `clean` sanitizes each text. */
 export function parseJournal(value: unknown, clean: (text: string) => string = String) {
   const stringIn = (value: unknown): string => (typeof value === 'string' ? clean(value) : '')
@@ -53,7 +50,7 @@ export function parseJournal(value: unknown, clean: (text: string) => string = S
       since: stringIn(since),
       task: stringIn(task),
       why: stringIn(why),
-      ...(typeof code === 'string' ? { code: stringIn(code) } : task === SIZE_TASK_0_11 && { code: 'size-limit' }),
+      ...(typeof code === 'string' && { code: stringIn(code) }),
     })),
     ...(Array.isArray(links) && { links: listOf(links).map(linkOf) }),
     ...(Array.isArray(originMismatches) && { originMismatches: stringsIn(originMismatches) }),

@@ -59,11 +59,11 @@ t.test('hides a dismissed archive', async (t) => {
   t.same(backupLines([{ backup: { archives } }]), ['Last backup: 6 min ago'])
 })
 
-t.test('a wait has the code that its member sends, and a size limit of 0.11.0 has one too', async (t) => {
+t.test('a wait has the code that its member sends, whatever its words', async (t) => {
   const waits = [{ task: 'any words', code: 'size-limit' }, { task: 'accept more data' }, { task: 'other', code: 5 }]
   t.strictSame(
     parseJournal({ waits }).waits.map(({ code }) => code),
-    ['size-limit', 'size-limit', undefined],
+    ['size-limit', undefined, undefined],
   )
 })
 

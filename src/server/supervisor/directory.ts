@@ -131,7 +131,6 @@ export class MemberDirectory {
     const theirs = settingsIn(found.settings)
     if (this.#ranWithPeers(found.settings) !== 'peers' in settings) return 'other store'
     const [running, own] = [identityOf(found.ca, found.server), identityOf(certificates.ca, certificates.server.cert)]
-    // No other file has the port, and `settings` cannot take it: workers of 0.11.0 would report it as another option.
     const port = portIn(found.tools)
     if (running?.hosts !== own?.hosts || port === undefined) return 'other member'
     const { ETCDCTL_ENDPOINTS: runningAt, ETCDCTL_CACERT: ca = '' } = parseEnv(found.tools)

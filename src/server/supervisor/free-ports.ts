@@ -15,7 +15,7 @@ const PORTS = { first: 61_000, end: 65_534 }
 const PICKS_MAX = 200
 /**
  * A process that ends may lose its lock a moment before its ports. Changing them for that would strand the tools that
- * run, and workers of 0.11.0.
+ * run.
  */
 const RECORDED_PAUSES_MS = [0, 50, 250, 700]
 
