@@ -19,7 +19,6 @@ import t from 'tap'
 import type { ClusterState } from '#src/tools/cli/status/text.ts'
 import { example } from '../../docs/examples.ts'
 import { cleanEnvironment } from '../../support/child.ts'
-import { freePortPair } from '../../support/ports.ts'
 import { quorateCommand } from '../../support/quorate-command.ts'
 import { missing, mustFindTool, repositoryRoot } from '../../support/repository.ts'
 import { HANG_MS, waitFor, within } from '../../support/wait.ts'
@@ -57,7 +56,7 @@ const WRITERS = `import { appendFileSync, readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { client } from './member.js'
 const note = (fields) => appendFileSync('notes', JSON.stringify({ pid: process.pid, ...fields }) + '\\n')
-const holder = () => readFileSync('data/quorate/pid', 'utf8')
+const holder = () => readFileSync(process.env.HOME + '/web-data/quorate/pid', 'utf8')
 const stopping = new AbortController()
 const timeoutMs = ${HANG_MS}
 let count = 0
@@ -78,11 +77,6 @@ let leading
 const lead = (leadership) => (leading = write(AbortSignal.any([stopping.signal, leadership.signal]), leadership))
 client.lead('leader', lead, { ttl: 60 }).catch((error) => stopping.signal.aborted || note({ failure: 'lead: ' + error }))
 export const stopCron = () => (stopping.abort(), Promise.all([writing, leading]))
-`
-/** The release's guide has the data inside the project. Without an address, it would take the port 2379. */
-const RELEASED_MEMBER = `import { startMember } from 'quorate'
-export const member = await startMember({ dataDir: 'data', address: process.env.ADDRESS })
-export const { client } = member
 `
 /** Keeps PM2 from asking its makers for a newer version, and from starting their agent. */
 const OFFLINE = { PM2_DISCRETE_MODE: 'true', PM2_DISABLE_VERSION_CHECK: 'true', PM2_NO_INTERACTION: 'true' }
@@ -220,13 +214,13 @@ t.test(`a reload upgrades a service from ${LAST_RELEASE}`, { skip: skip || canno
   cpSync(join(buildRelease(LAST_RELEASE, workbench.directory()), '../..'), used, { recursive: true })
   const files = {
     'package.json': '{ "type": "module" }',
-    'member.js': RELEASED_MEMBER,
+    'member.js': MEMBER,
     'cron.js': WRITERS,
     'app.js': APP,
     'ecosystem.config.cjs': CONFIG,
   }
   for (const [name, text] of Object.entries(files)) writeFileSync(join(cwd, name), text)
-  const { home, pm2 } = pm2In(workbench, cwd, { ADDRESS: `127.0.0.1:${await freePortPair()}` })
+  const { home, pm2 } = pm2In(workbench, cwd)
 
   type Note = { pid: number; key?: string; revision?: number; token?: number; failure?: string }
   const notes = () =>
@@ -263,7 +257,7 @@ t.test(`a reload upgrades a service from ${LAST_RELEASE}`, { skip: skip || canno
   }
   /** Runs the project's `quorate` in the guide's shell. */
   const quorate = async <T>(...args: string[]): Promise<T> => {
-    const shell = ['sh', '-c', '. "$0"; exec "$@"', join(cwd, 'data/quorate/tools.sh')] as const
+    const shell = ['sh', '-c', '. "$0"; exec "$@"', join(home, 'web-data/quorate/tools.sh')] as const
     const program = [process.execPath, join(used, 'bin/quorate.js')]
     const flags = ['-w', 'json', `--dial-timeout=${HANG_MS}ms`, `--command-timeout=${HANG_MS}ms`]
     const { stdout, stderr } = await quorateCommand(workbench, [...args, ...flags], {}, [...shell, ...program])

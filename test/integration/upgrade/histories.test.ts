@@ -1,5 +1,6 @@
 // Two of three members start on empty directories, as when their volumes are not mounted, and the third returns with
-// the data: of this build, or of a program that knows no names of histories. test/sim/histories.test.ts has the rest.
+// the data: of this build, of the last release, or of etcd, which knows no names of histories.
+// test/sim/histories.test.ts has the rest.
 //
 // Runs: long
 // Needs: etcd 3.7

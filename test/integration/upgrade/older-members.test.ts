@@ -1,4 +1,4 @@
-// Members of 0.9.0, the newest release that the current build refuses: the refusal, and the remedy that it prints.
+// Members of a release that the current build refuses: the refusal, and the remedy that it prints.
 //
 // Runs: long
 import t, { type Test } from 'tap'
@@ -10,8 +10,8 @@ import { quorateCommand } from '../../support/quorate-command.ts'
 import { waitFor, waitForLog } from '../../support/wait.ts'
 import { Workbench } from '../../support/workbench.ts'
 import { buildRelease, cannotBuild } from './build-release.ts'
+import { REFUSED_RELEASE } from './releases.ts'
 
-const COMMIT = '407f43d'
 const REMEDY = `needs ${OLDEST_PEER_RELEASE} or later on all members: stop the older members, and start them with`
 const REFUSAL = new RegExp(`refused a member of an older release.*${REMEDY}`)
 /** Value of `mainPath`. */
@@ -153,8 +153,8 @@ const stoppedWhole = async (t: Test, old: string): Promise<void> => {
   matches(t, await m2.client.attempt('Auth/Authenticate', { name: 'root', password: 'pass' }), { ok: true })
 }
 
-t.test('members of 0.9.0 and the current build', { skip: cannotBuild(COMMIT) }, async (t) => {
-  const old = buildRelease(COMMIT, new Workbench(t).directory())
+t.test(`members of ${REFUSED_RELEASE} and the current build`, { skip: cannotBuild(REFUSED_RELEASE) }, async (t) => {
+  const old = buildRelease(REFUSED_RELEASE, new Workbench(t).directory())
   // These mostly wait.
   t.jobs = 2
   t.test('one old member among new ones is refused until it is upgraded', (t) => oneOldAmongNew(t, old))

@@ -415,3 +415,9 @@ export const RELEASES: readonly Release[] = [
 
 /** Commit of the release from which a rolling upgrade must work. */
 export const LAST_RELEASE = RELEASES.at(-1)!.commit
+
+/**
+ * Commit of 0.11.0: the last release of store format 2, and one that the handshake refuses. Tests that need an older
+ * program share it, because each build takes over a minute.
+ */
+export const REFUSED_RELEASE = '4f8bb63'

@@ -14,9 +14,8 @@ import { quorateCommand } from '../../support/quorate-command.ts'
 import { Workbench } from '../../support/workbench.ts'
 import { keysFlag } from '../encryption/secrets.ts'
 import { buildRelease, cannotBuild } from './build-release.ts'
+import { REFUSED_RELEASE } from './releases.ts'
 
-/** 0.11.0 */
-const RELEASE = '4f8bb63'
 const REFUSAL = /the store has format 3 of a later release/
 
 /** Returns all files, but the rows in place of LevelDB's, which it rewrites whenever it is opened. */
@@ -34,10 +33,12 @@ async function contentOf(dataDir: string): Promise<string[]> {
   return content.sort()
 }
 
+const skip = cannotBuild(REFUSED_RELEASE)
+
 for (const isEncrypted of [false, true]) {
-  t.test(`0.11.0 refuses an upgraded store (encrypted: ${isEncrypted})`, { skip: cannotBuild(RELEASE) }, async (t) => {
+  t.test(`0.11.0 refuses an upgraded store (encrypted: ${isEncrypted})`, { skip }, async (t) => {
     const workbench = new Workbench(t)
-    const released = buildRelease(RELEASE, workbench.directory())
+    const released = buildRelease(REFUSED_RELEASE, workbench.directory())
     const flags = isEncrypted ? [keysFlag(workbench.directory(), 'a')] : []
     const cluster = await workbench.startCluster({ kind: 'quorate', size: 1, mainPaths: [released], flags })
     const member = cluster.member('m1')
