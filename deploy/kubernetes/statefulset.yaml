@@ -130,7 +130,7 @@ metadata:
   annotations:
     quorate/chart: quorate
     quorate/members: "3"
-    quorate/pod-template: "eed0e460ef9eea08f8f1b01ae2f8114e14e5ec44f64b60a712687ee331cf9f81"
+    quorate/pod-template: "a63dfdf774087b827d5e05e152a6938df5391431aaf52d6735e5e89e8068f886"
 spec:
   serviceName: etcd
   replicas: 3
