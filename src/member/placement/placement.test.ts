@@ -68,7 +68,7 @@ t.test('a preferred member gets the leadership, and waits twice as long whenever
   }
 })
 
-t.test('a follower names the preferred member, since a leader of an earlier release takes its choice', async (t) => {
+t.test('a follower names the preferred member, since a leader of etcd takes its choice', async (t) => {
   const { elect, leaderAfter, members } = setUp()
   elect(A)
   leaderAfter(1000)

@@ -1,7 +1,7 @@
 // etcd's simple tokens: 16 random letters, a dot, and a log index. Every member knows them, because each login goes
 // through the log. They live only in memory, and expire some time after their last use on this member.
 //
-// A token has the index before the login's entry, as in etcd. 0.11.0 issues the index of the entry itself, so both
+// A token has the index before the login's entry, as in etcd. etcd 3.4 issues the index of the entry itself, so both
 // forms are accepted.
 
 import { TextMap } from '../../../base/index.ts'
