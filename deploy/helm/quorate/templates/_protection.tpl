@@ -159,7 +159,8 @@ auth.{{ $port }}.secureTransport has no effect: remove listen-{{ $port }}-urls f
 {{- end }}
 
 {{/* Not empty if --reuse-values or a copied values.yaml brings the defaults of a chart up to 0.11.0. Its
-networkPolicy.enabled=false looks like a choice, but comes with a value that this chart has no default for. */}}
+networkPolicy.enabled=false looks like a choice, but comes with a value that this chart has no default for. Helm keeps
+both through any number of upgrades with --reuse-values, so a release of the last chart may still have them. */}}
 {{- define "quorate.hasEarlierDefaults" -}}
 {{- if eq (toString .Values.exclusiveSelectors) "false" }}true{{ end }}
 {{- end }}
