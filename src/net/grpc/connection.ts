@@ -48,6 +48,7 @@ export class GrpcConnection implements ConnectionOwner, ConnectionContext {
   readonly #pings: PingPolicy | undefined
   readonly #http: HttpBridge | undefined
   #sliceDue = false
+  #isStopping = false
   #keepalive: Timer | undefined
   /** Metadata of the last request that needed it: most calls repeat its header block. */
   #metadata = NO_METADATA
@@ -115,6 +116,16 @@ export class GrpcConnection implements ConnectionOwner, ConnectionContext {
     this.#http2.leave()
   }
 
+  /**
+   * Leaves because the server stops, and ends the endless calls. Those that are still on their way are refused: one
+   * would hold up the stop for its whole grace period, while the port is already closed.
+   */
+  stop(): void {
+    this.#isStopping = true
+    for (const call of this.calls()) if (call.isEndless) call.onShutdown(this.#setup.options.stoppedStatus)
+    this.leave()
+  }
+
   destroy(): void {
     this.#http2.destroy()
   }
@@ -141,6 +152,8 @@ export class GrpcConnection implements ConnectionOwner, ConnectionContext {
     if (endpoint === undefined) this.#refuse(stream, request, 200, this.#unknown(request.path))
     else if (!isKnownEncoding(request.grpcEncoding)) {
       this.#refuse(stream, request, 200, grpcStatuses.noDecompressor(request.grpcEncoding ?? ''))
+    } else if (this.#isStopping && endpoint.method.endless === true) {
+      this.#refuse(stream, request, 200, this.#setup.options.stoppedStatus)
     } else if (isUnary(endpoint)) {
       stream.reader = new UnaryRpc(stream, request, endpoint, this, deadlineMs)
     } else if (this.#setup.options.memory?.hasRoomFor('stream') === false) {

@@ -396,6 +396,29 @@ t.test('closing ends endless streams at once and waits for the rest', async (t) 
   t.match(await say(served.client, 'Say', 'x'), /^14 /, 'nobody listens any more')
 })
 
+t.test('closing refuses an endless stream that was on its way, and does not wait for it', async (t) => {
+  const served = await serve({ clock: new HandClock({ turns: 'process' }) })
+  const client = new RawClient(served.tcpPort)
+  t.teardown(() => (client.close(), served.close()))
+  client.start()
+  await client.settled()
+  const closing = served.grpc.close(FAR_MS)
+  // The server accepts streams until the client has answered the ping that follows its first GOAWAY.
+  const isPing = ({ type, flags }: { type: number; flags: number }): boolean => type === 6 && flags === 0
+  await client.until(({ frames }) => frames.some(isPing))
+  const fields = { ':method': 'POST', ':scheme': 'http', ':path': path('Endless'), 'content-type': 'application/grpc' }
+  client.send(frame(1, 4, 1, Buffer.concat(Object.entries(fields).map(([name, value]) => literal(name, value)))))
+  await client.settled()
+  t.equal(served.grpc.openCallCount, 0)
+  await client.until(({ frames }) => frames.some(({ type }) => type === 1))
+  const status = client
+    .fieldsOf(client.frames.find(({ type }) => type === 1)!)
+    .filter((text) => text.startsWith('grpc-'))
+  t.same(status, ['grpc-status: 14', 'grpc-message: etcdserver: server stopped'])
+  client.send(frame(6, 1, 0, client.frames.find(isPing)!.payload))
+  await closing
+})
+
 t.test('closing disconnects calls that do not end in time', async (t) => {
   const served = await serve()
   t.teardown(() => served.close())

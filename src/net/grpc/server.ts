@@ -135,10 +135,7 @@ class OwnGrpcServer implements GrpcServer {
 
   async #drain(graceMs: number): Promise<void> {
     const { stoppedStatus, clock } = this.#options
-    for (const connection of [...this.#connections]) {
-      for (const call of connection.calls()) if (call.isEndless) call.onShutdown(stoppedStatus)
-      connection.leave()
-    }
+    for (const connection of [...this.#connections]) connection.stop()
     await this.#idleWithin(graceMs)
     for (const connection of [...this.#connections]) {
       for (const call of connection.calls()) call.onShutdown(stoppedStatus)
