@@ -265,6 +265,15 @@ t.test(`a reload upgrades a service from ${LAST_RELEASE}`, { skip: skip || canno
     return JSON.parse(stdout) as T
   }
   const build = async () => (await quorate<ClusterState>('status')).members[0]!.build!.commit
+  /**
+   * Describes the candidates, the first one first. A worker that could not resign stays there until its lease expires,
+   * and leases do not age while the member is starved.
+   */
+  const queue = async (): Promise<string> => {
+    const { kvs = [] } = await quorate<{ kvs?: { key: string }[] }>('get', '--prefix', 'leader/', '--sort-by=CREATE')
+    const leases = kvs.map(({ key }) => quorate('lease', 'timetolive', atob(key).slice('leader/'.length)))
+    return JSON.stringify(await Promise.all(leases))
+  }
 
   await pm2('start', 'ecosystem.config.cjs')
   const [old, released] = [await writing(), await build()]
@@ -273,7 +282,10 @@ t.test(`a reload upgrades a service from ${LAST_RELEASE}`, { skip: skip || canno
   renameSync(current, used)
   await writing()
   await pm2('reload', 'web')
-  await writing(old)
+  await writing(old).catch(async (error: unknown) => {
+    t.comment(`the queue of the election: ${await queue()}`)
+    throw error
+  })
   t.not(await build(), released, 'the member runs the current build')
 
   const seen = notes()
