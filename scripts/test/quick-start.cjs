@@ -11,4 +11,6 @@ delete process.env.TEST_EXTRA_CA_CERTS
 const { readFile } = promises
 const readModule = async (url) => readFileSync(url)
 promises.readFile = (path, options) =>
-  path instanceof URL && /\.[jt]s$/.test(path.href) && options === undefined ? readModule(path) : readFile(path, options)
+  path instanceof URL && /\.[jt]s$/.test(path.href) && options === undefined
+    ? readModule(path)
+    : readFile(path, options)

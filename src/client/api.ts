@@ -343,7 +343,7 @@ export interface EtcdClient extends AsyncDisposable {
   /** Members, their status, and snapshots of the store. */
   readonly cluster: ClusterApi
   /** Ends watches; calls in flight still get their responses. Leases are no longer renewed and expire. */
-  close(options?: CloseOptions): Promise<void> // eslint-disable-line @typescript-eslint/unified-signatures -- see the next one
+  close(options?: CloseOptions): Promise<void> // oxlint-disable-line typescript/unified-signatures -- see the next one
   /** This overload lets `close` be passed as an event listener; an `Event` would not type-check as `CloseOptions`. */
   close(): Promise<void>
 }

@@ -4,7 +4,16 @@
 import type { FileOwner } from './file-system.ts'
 
 export type Bucket =
-  'alarm' | 'auth' | 'authRoles' | 'authUsers' | 'cluster' | 'key' | 'lease' | 'members' | 'members_removed' | 'meta'
+  | 'alarm'
+  | 'auth'
+  | 'authRoles'
+  | 'authUsers'
+  | 'cluster'
+  | 'key'
+  | 'lease'
+  | 'members'
+  | 'members_removed'
+  | 'meta'
 
 /** All buckets in byte order of their names. */
 export const BUCKETS: readonly Bucket[] = [

@@ -44,7 +44,8 @@ class Expectation {
   readonly everAppended = new Set<string>()
   /** Entries that replace acknowledged ones, and are not acknowledged yet: either these or the old ones exist. */
   overwritten:
-    { readonly old: readonly LogEntry[]; readonly durable: number; readonly snapshot: number | undefined } | undefined
+    | { readonly old: readonly LogEntry[]; readonly durable: number; readonly snapshot: number | undefined }
+    | undefined
   installs = 0
   /** A snapshot that a crash may have cut off: its entries were committed, so the log must receive it again. */
   owed: { readonly at: number; readonly term: Term } | undefined

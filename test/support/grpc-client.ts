@@ -49,7 +49,8 @@ export class CallFailure extends Error {
 }
 
 export type Outcome<T> =
-  { readonly ok: true; readonly value: T } | { readonly ok: false; readonly failure: CallFailure }
+  | { readonly ok: true; readonly value: T }
+  | { readonly ok: false; readonly failure: CallFailure }
 
 export interface CallOptions {
   readonly timeoutMs?: number

@@ -1,5 +1,5 @@
 // Ports for servers under test.
-// eslint-disable-next-line no-restricted-syntax -- files of one run must not choose the same ports
+// oxlint-disable-next-line eslint-js/no-restricted-syntax -- files of one run must not choose the same ports
 import { randomInt } from 'node:crypto'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { connect, createServer } from 'node:net'

@@ -215,7 +215,11 @@ class ScannedTxn {
 }
 
 type ScannedOp =
-  etcdserverpb.RangeRequest | etcdserverpb.PutRequest | etcdserverpb.DeleteRangeRequest | ScannedTxn | undefined
+  | etcdserverpb.RangeRequest
+  | etcdserverpb.PutRequest
+  | etcdserverpb.DeleteRangeRequest
+  | ScannedTxn
+  | undefined
 
 /** One branch of a transaction. */
 class ScannedOps {

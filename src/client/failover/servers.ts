@@ -76,7 +76,8 @@ export interface StreamOptions<Req> {
 
 /** The response or error of one attempt. */
 type AttemptOutcome<Res> = { readonly link: Link; readonly attempt: Promise<AttemptOutcome<Res>> } & (
-  { readonly response: Res } | { readonly error: unknown }
+  | { readonly response: Res }
+  | { readonly error: unknown }
 )
 
 type Named = { readonly name: string }

@@ -420,7 +420,8 @@ class Scout implements Watcher {
   readonly isStale = false
   /** First response with events, and the revision of its first event. */
   first:
-    { readonly response: etcdserverpb.WatchResponse; readonly stream: object; readonly revision: number } | undefined
+    | { readonly response: etcdserverpb.WatchResponse; readonly stream: object; readonly revision: number }
+    | undefined
   readonly #watch: Watcher
   readonly #session: WatchSession
   readonly #onFirst: () => void

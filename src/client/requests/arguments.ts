@@ -18,7 +18,7 @@ export const queueName = (name: unknown): string => {
   const only: unknown = Array.isArray(name) && name.length === 1 ? name[0] : name
   if (typeof only === 'string' || typeof only === 'bigint' || Number.isFinite(only)) return String(only)
   if (typeof only === 'object' && only !== null && !Array.isArray(only) && 'toString' in only) {
-    // eslint-disable-next-line @typescript-eslint/no-base-to-string -- the next line refuses the default text
+    // oxlint-disable-next-line typescript/no-base-to-string -- the next line refuses the default text
     const text = String(only)
     if (!text.startsWith('[object ')) return text
   }

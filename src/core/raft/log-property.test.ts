@@ -158,7 +158,7 @@ class Pair {
       equal(log.term(index(at)), this.#termAt(at), `term at ${at}`)
     }
     const unapplied = this.#range(Math.max(this.#applied, this.#base.index) + 1, log.committed + 1)
-    equal(log.hasUnappliedConfChange, unapplied.some(({ type }) => type !== EntryType.EntryNormal), 'pending change') // prettier-ignore
+    equal(log.hasUnappliedConfChange, unapplied.some(({ type }) => type !== EntryType.EntryNormal), 'pending change') // oxfmt-ignore
     this.#checkAgreement(this.#somewhere(), Math.max(0, this.#term - this.#random.below(10)))
     const lo = Math.max(this.#somewhere(), this.#base.index + 1)
     this.#checkSlice(lo, lo + this.#random.below(Math.min(this.#last() + 1 - lo, 500) + 1))

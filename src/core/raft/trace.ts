@@ -40,7 +40,12 @@ export type RaftEvent =
 export type ConfChangeRefusal = 'pending' | 'joint' | 'not joint' | 'alone'
 
 export type ProposalDropReason =
-  'no leader' | 'not a member' | 'transfer' | 'another term' | 'uncommitted limit' | 'malformed'
+  | 'no leader'
+  | 'not a member'
+  | 'transfer'
+  | 'another term'
+  | 'uncommitted limit'
+  | 'malformed'
 
 export interface RaftTracer {
   trace(event: RaftEvent): void

@@ -203,7 +203,9 @@ export const readDocument = (
 }
 
 type Read =
-  { readonly value: FileEntry['value'] } | { readonly bad: string; readonly type: string } | { readonly error: string }
+  | { readonly value: FileEntry['value'] }
+  | { readonly bad: string; readonly type: string }
+  | { readonly error: string }
 
 const readValue = (value: unknown, type: string): Read => {
   if (type === ANY) return { value: value instanceof Map ? 'a map' : String(value) }

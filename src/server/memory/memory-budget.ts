@@ -111,7 +111,10 @@ export type MemoryShares = Readonly<Record<MemoryHolderName, number>>
 export type ClientMemoryHolder = 'watchers' | 'connections'
 type Cache = 'row_cache' | 'row_slots' | 'page_lists'
 type AccountName =
-  Exclude<MemoryHolderName, Cache | 'leveldb' | 'audit' | 'runtime'> | 'clients' | 'deletions' | 'client_snapshots'
+  | Exclude<MemoryHolderName, Cache | 'leveldb' | 'audit' | 'runtime'>
+  | 'clients'
+  | 'deletions'
+  | 'client_snapshots'
 
 interface Meter {
   readonly usedBytes: () => number

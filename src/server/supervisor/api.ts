@@ -71,7 +71,7 @@ export interface Member extends AsyncDisposable {
    * and leases, and stops the member, which another worker then runs. Work that has not ended keeps its leadership
    * until the TTL. Idempotent.
    */
-  close(options?: { readonly graceMs?: number | undefined }): Promise<void> // eslint-disable-line @typescript-eslint/unified-signatures -- see the next one
+  close(options?: { readonly graceMs?: number | undefined }): Promise<void> // oxlint-disable-line typescript/unified-signatures -- see the next one
   /** This overload lets you pass `close` as an event listener, whose argument would not match the type of `options`. */
   close(): Promise<void>
 }

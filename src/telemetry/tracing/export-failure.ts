@@ -6,7 +6,8 @@ import { DEPTH_MAX, MalformedMessage, Reader } from '../../proto/index.ts'
 
 /** What to do with a rejected batch: retry it (`afterMs` is the collector's requested delay), split it, or drop it. */
 export type ExportFailure =
-  { readonly kind: 'later'; readonly afterMs: number } | { readonly kind: 'too large' | 'final' }
+  | { readonly kind: 'later'; readonly afterMs: number }
+  | { readonly kind: 'too large' | 'final' }
 
 const PASSING: ReadonlySet<number> = new Set([
   Code.canceled,

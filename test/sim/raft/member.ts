@@ -27,11 +27,12 @@ export const WITNESS = { clusterId: clusterId(1n), owner: () => EARLIER_HISTORY,
 export const EMPTY_IMAGE: Image = { applied: toIndex(0), hash: 0, confState: new ConfState(), removed: [] }
 
 export type ApplyItem =
-  { readonly kind: 'entries'; readonly entries: readonly Entry[] } | { readonly kind: 'install'; readonly image: Image }
+  | { readonly kind: 'entries'; readonly entries: readonly Entry[] }
+  | { readonly kind: 'install'; readonly image: Image }
 
 export const hashEntry = (hash: number, entry: Entry): number => {
   let h = mix32(hash ^ entry.index) ^ entry.term ^ (entry.type << 20)
-  // eslint-disable-next-line no-restricted-syntax -- a hash
+  // oxlint-disable-next-line eslint-js/no-restricted-syntax -- a hash
   for (const byte of entry.data) h = Math.imul(h ^ byte, 0x01000193)
   return h >>> 0
 }

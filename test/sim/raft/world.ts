@@ -342,7 +342,7 @@ export class World {
   // --- Trace ---
 
   note(a: number, b: number, line: () => string): void {
-    // eslint-disable-next-line no-restricted-syntax -- a hash
+    // oxlint-disable-next-line eslint-js/no-restricted-syntax -- a hash
     this.traceHash = mix32(this.traceHash ^ Math.imul(a, 0x9e3779b1) ^ b)
     this.#print?.(`${this.steps} ${line()}`)
   }

@@ -33,7 +33,16 @@ import {
 
 /** Events that need a bound. All others are a member's own work, and end by themselves. */
 type Bounded =
-  'suspicion' | 'trust' | 'timer' | 'write' | 'election' | 'change' | 'crash' | 'timeout' | 'repeat' | 'deletion'
+  | 'suspicion'
+  | 'trust'
+  | 'timer'
+  | 'write'
+  | 'election'
+  | 'change'
+  | 'crash'
+  | 'timeout'
+  | 'repeat'
+  | 'deletion'
 export type Bounds = Readonly<Partial<Record<Bounded, number>>>
 
 export interface Store {

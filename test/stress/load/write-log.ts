@@ -31,7 +31,7 @@ export const valueBytes = (valueId: string, sizeBytes: number): Buffer => Buffer
 /** 32-bit FNV-1a hash. */
 const digestOf = (text: string): number => {
   let hash = 0x811c9dc5
-  // eslint-disable-next-line no-restricted-syntax -- a hash
+  // oxlint-disable-next-line eslint-js/no-restricted-syntax -- a hash
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)
   return hash >>> 0
 }

@@ -1,4 +1,4 @@
-/* eslint-disable no-restricted-syntax -- turns of the real event loop let promises settle, for tests only */
+/* oxlint-disable eslint-js/no-restricted-syntax -- turns of the real event loop let promises settle, for tests only */
 // For tests of all directories: a clock that they move, so that all that depends on time or turns runs in a fixed order
 // on any machine.
 

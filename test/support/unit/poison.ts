@@ -6,7 +6,7 @@ import { setContainedExceptionHook } from '#src/env/edge.ts'
 startPoisoning()
 // Thrown in a callback of its own, where the code under test cannot catch it.
 setContainedExceptionHook((error) =>
-  // eslint-disable-next-line no-restricted-syntax -- a test's own clock may never run it
+  // oxlint-disable-next-line eslint-js/no-restricted-syntax -- a test's own clock may never run it
   setImmediate(() => {
     throw error
   }),

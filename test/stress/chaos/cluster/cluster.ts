@@ -1,5 +1,5 @@
 // A cluster whose peer connections go through proxies, and whose membership changes while faults are injected.
-// eslint-disable-next-line no-restricted-syntax -- the token must differ between clusters of one seed
+// oxlint-disable-next-line eslint-js/no-restricted-syntax -- the token must differ between clusters of one seed
 import { randomBytes } from 'node:crypto'
 import { mkdirSync, readFileSync } from 'node:fs'
 import type { SeededRandom } from '#support/base.ts'

@@ -1,4 +1,4 @@
-/* eslint-disable no-restricted-syntax -- turns of the real event loop, for tests only */
+/* oxlint-disable eslint-js/no-restricted-syntax -- turns of the real event loop, for tests only */
 // Test doubles: a backend in memory that can stop at any batch, random numbers from a seed.
 
 import { quickClock } from '../env.ts'

@@ -29,7 +29,16 @@ export interface SinkRun {
   readonly denied: ReadonlySet<string | undefined>
   count(
     what:
-      'sent' | 'large' | 'waited' | 'called' | 'passed' | 'offered' | 'stalled' | 'overflows' | 'broken' | 'revoked',
+      | 'sent'
+      | 'large'
+      | 'waited'
+      | 'called'
+      | 'passed'
+      | 'offered'
+      | 'stalled'
+      | 'overflows'
+      | 'broken'
+      | 'revoked',
   ): void
 }
 
