@@ -12,7 +12,7 @@ export const root = join(dirname(fileURLToPath(import.meta.url)), '../..')
 
 /** Each stage also runs the files of those before it. */
 const STAGES = ['quick', 'gate', 'release']
-const MARKS = [...STAGES, 'alone', 'long', 'computing', 'own process', 'bundle']
+const MARKS = [...STAGES, 'alone', 'computing', 'own process', 'bundle']
 
 /** Directories of test/ whose subdirectories are suites. */
 const GROUPS = ['compat', 'ecosystem', 'integration', 'stress']

@@ -1,6 +1,6 @@
 // Runs every program of bench/ with --brief, so that none rots unnoticed. No figure is judged.
 //
-// Runs: release, long
+// Runs: release
 // Needs: etcd 3.7, etcdctl 3.7, etcdutl 3.7, go, openssl, minio
 import { readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'

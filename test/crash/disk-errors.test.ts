@@ -1,8 +1,6 @@
 // Writes, syncs and renames of the log and of the store fail at random moments under load: no acknowledged write is
 // lost, and the next start on a working disk continues. ROUNDS sets the number of failures, SEED repeats a run's random
 // choices (not its timing).
-//
-// Runs: long
 import { readdirSync } from 'node:fs'
 import { constants } from 'node:os'
 import { join } from 'node:path'

@@ -1,6 +1,4 @@
 // Corrupts rows as a compaction of LevelDB leaves them after a flipped bit: wrong, in a table with valid checksums.
-//
-// Runs: long
 import { cpSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'

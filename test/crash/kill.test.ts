@@ -1,8 +1,6 @@
 // SIGKILL at any point under load loses no acknowledged write, leaves no partial effect, never reuses a revision, and
 // does not change permissions. ROUNDS sets the number of kills, SEED repeats a run's random choices (not its timing).
 // With ENCRYPTED=1 the member is encrypted.
-//
-// Runs: long
 import t, { type Test } from 'tap'
 import { seededRandom } from '#support/base.ts'
 import { keysFlag } from '../integration/encryption/secrets.ts'

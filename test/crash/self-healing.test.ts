@@ -1,8 +1,6 @@
 // Flips one bit in each kind of file of one member of three while clients write, and replaces its data by an old copy:
 // each time the cluster must have three equal members again, and all acknowledged writes.
 // test/sim/self-healing.test.ts has the scenarios that need neither exit codes nor LevelDB's files.
-//
-// Runs: long
 import { cpSync, existsSync, readFileSync, readdirSync, renameSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t from 'tap'

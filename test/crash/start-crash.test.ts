@@ -1,7 +1,7 @@
 // Whole starts on a disk that loses unsynced data or fills up, at each write of each step. The next start, with the
 // same flags or without the keys, has all data. SEEDS sets the number of passes.
 //
-// Runs: long, computing
+// Runs: computing
 import t from 'tap'
 import { EMPTY_BYTES, NO_LEASE, NO_MEMBER, index, keyOf, term } from '#src/base/index.ts'
 import { seededRandom, seedsToRun } from '#support/base.ts'

@@ -1,6 +1,6 @@
 // Members return to nearly full disks and to a reached quota (server/absences.ts).
 //
-// Runs: long, computing
+// Runs: computing
 import { hasFixedSeeds, seedsToRun } from '#support/base.ts'
 import { ABSENCES, playAbsence } from './server/absences.ts'
 

@@ -1,7 +1,7 @@
 // The invariant of bounded work: whatever clients ask of a large store on a slow disk, no turn of the event loop does
 // more than a fixed amount of work (bounded/meter.ts), and leases can be renewed meanwhile.
 //
-// Runs: long, computing
+// Runs: computing
 import t from 'tap'
 import { seededRandom, seedsToRun } from '#support/base.ts'
 import type { Work } from './bounded/meter.ts'

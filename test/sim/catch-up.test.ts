@@ -1,7 +1,7 @@
 // Members that lag get their entries from the leader's WAL: scripted runs of real servers. Drawn runs have such
 // members too (server/slow-link.ts).
 //
-// Runs: long, computing
+// Runs: computing
 import assert from 'node:assert/strict'
 import { etcdserverpb, messageOf } from '#src/proto/index.ts'
 import { LoggedEventHistory } from '#src/server/event-history.ts'

@@ -1,6 +1,6 @@
 // The client simulation finds each planted mistake, and names it.
 //
-// Runs: release, long, computing
+// Runs: release, computing
 import t from 'tap'
 import { MISTAKES } from './client/mistakes.ts'
 import { sweep } from './client/sweep.ts'

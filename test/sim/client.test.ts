@@ -1,6 +1,6 @@
 // The client under faults of every message, member and history (client/world.ts). `SEEDS=100000` makes a long run.
 //
-// Runs: quick, long, computing
+// Runs: quick, computing
 import t from 'tap'
 import { hasFixedSeeds, seedsToRun } from '#support/base.ts'
 import { sweep } from './client/sweep.ts'

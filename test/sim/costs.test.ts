@@ -1,7 +1,7 @@
 // The work of three simulated members for an update of 2,000 bytes is that of testdata/costs.json. Each figure is a
 // list: the leader, and the two followers. After a deliberate change, `REWRITE=1` writes the file anew.
 //
-// Runs: long, computing
+// Runs: computing
 import { readFileSync, writeFileSync } from 'node:fs'
 import { Session } from 'node:inspector'
 import { join } from 'node:path'

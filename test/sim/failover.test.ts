@@ -1,6 +1,6 @@
 // What a change of leader must not do, and what operators are told. server.test.ts has the trials of outages.
 //
-// Runs: long, computing
+// Runs: computing
 import assert from 'node:assert/strict'
 import { LeaderTransfer } from '#src/member/cluster/leader-transfer.ts'
 import { etcdserverpb, messageOf } from '#src/proto/index.ts'

@@ -1,7 +1,7 @@
 // A cluster is forced once, never beside a quorum, and with one jump of its revision: scripted runs of real servers
 // (docs/operating/lost-majority.md).
 //
-// Runs: long, computing
+// Runs: computing
 import assert from 'node:assert/strict'
 import { REVISION_BUMP } from '#src/base/index.ts'
 import { etcdserverpb, messageOf } from '#src/proto/index.ts'

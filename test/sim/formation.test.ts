@@ -1,6 +1,6 @@
 // Cluster formation never makes two clusters, whatever fails in between (docs/internals/membership.md).
 //
-// Runs: long, computing
+// Runs: computing
 import t from 'tap'
 import { hasFixedSeeds, seedsToRun } from '#support/base.ts'
 import { PLANTED_MISTAKES } from './formation/mistakes.ts'

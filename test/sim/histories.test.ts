@@ -1,6 +1,6 @@
 // Two histories never mix, and members of one never refuse each other (server/histories.ts).
 //
-// Runs: long, computing
+// Runs: computing
 import { hasFixedSeeds, seedsToRun } from '#support/base.ts'
 import { type HistoryPlan, playHistories } from './server/histories.ts'
 

@@ -1,7 +1,7 @@
 // Two real servers and a witness under faults and runbooks (docs/internals/testing.md). witness.test.ts scripts single
 // situations, and times them.
 //
-// Runs: long, computing
+// Runs: computing
 import { hasFixedSeeds, seedsToRun } from '#support/base.ts'
 import { matches } from '#support/match.ts'
 import { BASE_FLAGS, type FixedScenario } from './server/scenario.ts'

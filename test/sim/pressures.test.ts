@@ -1,6 +1,6 @@
 // Bystanders beside slow disks, crowds and slow clients (server/under-pressure.ts).
 //
-// Runs: long, computing
+// Runs: computing
 import { hasFixedSeeds, seedsToRun } from '#support/base.ts'
 import { playPressures } from './server/under-pressure.ts'
 

@@ -1,6 +1,6 @@
 // Promises that rest on the order of a few events: scripted runs of real servers (docs/guarantees.md).
 //
-// Runs: long, computing
+// Runs: computing
 import assert from 'node:assert/strict'
 import { leaseId } from '#src/base/index.ts'
 import { Proposer } from '#src/member/inflight/proposer.ts'

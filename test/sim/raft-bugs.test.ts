@@ -1,6 +1,6 @@
 // The simulator must find every planted bug within its budget of seeds; otherwise its success would prove nothing.
 //
-// Runs: release, long, computing
+// Runs: release, computing
 import t from 'tap'
 import { PLANTED_BUGS } from './raft/bugs.ts'
 import { PLAIN_RAFT } from './raft/options.ts'

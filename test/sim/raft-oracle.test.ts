@@ -1,7 +1,7 @@
 // Each check of the oracle must accept a valid state and reject an invalid one: a check that cannot fail proves
 // nothing.
 //
-// Runs: long, computing
+// Runs: computing
 import t from 'tap'
 import { index as toIndex, memberId } from '#src/base/index.ts'
 import type { Index, MemberId, Term } from '#src/base/index.ts'

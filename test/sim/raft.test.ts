@@ -1,7 +1,7 @@
 // Tests the raft simulator itself: a run depends only on its seed, tracing does not change it, and a failure is reduced
 // to a smaller one.
 //
-// Runs: long, computing
+// Runs: computing
 import t from 'tap'
 import { failureReport, shrink, simulate } from './raft/simulate.ts'
 import { World } from './raft/world.ts'

@@ -1,6 +1,6 @@
 // Recovery never costs an acknowledged write: scripted runs of real servers (docs/guarantees.md).
 //
-// Runs: long, computing
+// Runs: computing
 import assert from 'node:assert/strict'
 import { restoreSnapshot } from '#src/backup/snapshot/index.ts'
 import type { MemberId } from '#src/base/index.ts'

@@ -1,6 +1,6 @@
 // Read replicas on the simulated network: their cost for the leader, and their lag under faults.
 //
-// Runs: long, computing
+// Runs: computing
 import t from 'tap'
 import { NO_MEMBER } from '#src/base/index.ts'
 import { FAILOVER_DELAY_MS } from '#src/client/failover/probes.ts'

@@ -1,7 +1,7 @@
 // The checks of the simulated cluster can fail: each of these searches has a fault of the product, and must report it.
 // They fix the features that the fault needs, to be short, and try seeds in order, to survive changes of timing.
 //
-// Runs: release, long, computing
+// Runs: release, computing
 import { readFileSync } from 'node:fs'
 import { matches } from '#support/match.ts'
 import { BASE_FLAGS } from './server/scenario.ts'

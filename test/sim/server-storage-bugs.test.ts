@@ -1,7 +1,7 @@
 // The simulated cluster finds the planted bugs of storage-bugs.ts. It tries seeds in order, because a change of the
 // server shifts the timing of each.
 //
-// Runs: release, long, computing
+// Runs: release, computing
 import { BASE_FLAGS, type FixedScenario } from './server/scenario.ts'
 import { replayCommand, simulate } from './server/simulate.ts'
 import { STORAGE_BUGS } from './server/storage-bugs.ts'

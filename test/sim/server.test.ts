@@ -1,6 +1,6 @@
 // Clusters of real servers under faults (docs/internals/testing.md).
 //
-// Runs: long, computing
+// Runs: computing
 import { hasFixedSeeds, seedsToRun } from '#support/base.ts'
 import { BASE_FLAGS, FAULTS, type Age, type FixedScenario, LEFT_BEHIND, OUTAGES, RUNBOOKS } from './server/scenario.ts'
 import { RARE_PATHS, Sweep, simulate } from './server/simulate.ts'

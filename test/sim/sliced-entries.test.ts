@@ -1,7 +1,7 @@
 // Three members in one process. One of them is in the middle of a large entry while it is read, committed, compacted,
 // killed, deposed or overtaken by a snapshot. No client may ever see a part of that entry.
 //
-// Runs: long, computing
+// Runs: computing
 import t, { type Test } from 'tap'
 import { StateMachine } from '#src/core/apply/index.ts'
 import { make, op, request, stateOf } from '#support/core/apply.ts'

@@ -1,6 +1,6 @@
 // One slip during a recovery never makes a member serve wrong data (server/slips.ts).
 //
-// Runs: long, computing
+// Runs: computing
 import { hasFixedSeeds, seedsToRun } from '#support/base.ts'
 import { type SlipPlan, playSlip } from './server/slips.ts'
 

@@ -1,6 +1,6 @@
 // Three members in one process, one of which is cut off for so long that it needs a snapshot.
 //
-// Runs: long, computing
+// Runs: computing
 import t, { type Test } from 'tap'
 import { stateOf } from '#support/core/apply.ts'
 import { seededRandom } from '#support/base.ts'

@@ -1,6 +1,6 @@
 // The plan of a start over the whole product of disk states, flags, and failures that a step can run into.
 //
-// Runs: long, computing
+// Runs: computing
 import t from 'tap'
 import { FileLocked } from '#src/env/index.ts'
 import { simulateStartSteps } from '#src/server/forecast.ts'

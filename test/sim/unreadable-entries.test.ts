@@ -1,7 +1,7 @@
 // The raft simulator with followers that cannot read some entries, as etcd 3.7 cannot read those of 3.5: all invariants
 // hold, and every member catches up.
 //
-// Runs: long, computing
+// Runs: computing
 import t from 'tap'
 import { index } from '#src/base/index.ts'
 import { seededRandom } from '#support/base.ts'

@@ -21,7 +21,7 @@ const withTap = (body: string): string => `(await import('tap')).default.test('s
 /** Opening comments of the sample files. */
 const DECLARED: Readonly<Record<string, string>> = {
   'integration/smoke/a': '// Runs: quick',
-  'ecosystem/containers/d': '// Runs: long, release',
+  'ecosystem/containers/d': '// Runs: alone, release',
   'compat/http2/c': '// Needs: h2spec',
   'docs/links': '// Reads src/raft/named.ts\n// Runs: quick',
   'docs/backup': '// Follows docs/backup.md',

@@ -3,7 +3,6 @@
 //   TOPIC=watch                  only topics whose name contains the word
 //   QUORATE_SUBJECT=reference    real etcd on both sides: tests the suite itself
 //
-// Runs: long
 // Needs: etcd 3.7, etcdctl 3.7, etcdutl 3.7
 import { mkdirSync } from 'node:fs'
 import t, { type Test } from 'tap'

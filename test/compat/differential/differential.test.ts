@@ -4,7 +4,6 @@
 //   SHRINK_SECONDS=60                       time limit for shrinking a history with a difference
 //   QUORATE_SUBJECT=reference               real etcd on both sides: tests the suite itself
 //
-// Runs: long
 // Needs: etcd 3.7
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'

@@ -1,6 +1,6 @@
 // The image and docker-compose.yml with a real engine, as one story: each step continues from the one before.
 //
-// Runs: release, long
+// Runs: release
 // Needs: container engine, compose, etcdctl
 import { chownSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'

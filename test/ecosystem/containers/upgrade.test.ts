@@ -1,6 +1,6 @@
 // Both clusters of the last release's docker-compose.yml, with that release's image, are upgraded by the manual.
 //
-// Runs: release, long
+// Runs: release
 // Needs: container engine, compose, etcdctl
 import { execFileSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'

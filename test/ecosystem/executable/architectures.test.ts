@@ -1,6 +1,6 @@
 // Data written on one architecture opens on the other. The one that is not this machine's runs under qemu.
 //
-// Runs: release, long
+// Runs: release
 // Needs: bare system, qemu, readelf, etcd 3.7, etcdctl 3.7, etcdutl 3.7, openssl
 import { execFileSync } from 'node:child_process'
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'

@@ -1,6 +1,6 @@
 // The archives as users download them: their files, the checksums, the SBOM, the manual, and its installation.
 //
-// Runs: release, long
+// Runs: release
 // Needs: bare system, qemu, readelf, etcd 3.7, etcdctl 3.7, etcdutl 3.7, openssl
 import { execFileSync, spawnSync } from 'node:child_process'
 import { copyFileSync, mkdirSync, readFileSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'

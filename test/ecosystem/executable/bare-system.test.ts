@@ -1,6 +1,6 @@
 // Each executable in a bare system. The parts of the bundle that load on demand must all come from inside it.
 //
-// Runs: release, long
+// Runs: release
 // Needs: bare system, qemu, readelf, etcd 3.7, etcdctl 3.7, etcdutl 3.7, openssl
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -2,7 +2,7 @@
 //
 //   TOPIC=watch     only topics whose name contains the word
 //
-// Runs: release, long
+// Runs: release
 // Needs: bare system, qemu, readelf, etcd 3.7, etcdctl 3.7, etcdutl 3.7, openssl
 import { mkdirSync } from 'node:fs'
 import t from 'tap'

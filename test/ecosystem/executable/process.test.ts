@@ -1,6 +1,6 @@
 // The executable as a process on a host, and the code that runs before its Node.js, on both architectures.
 //
-// Runs: release, long
+// Runs: release
 // Needs: bare system, qemu, readelf, etcd 3.7, etcdctl 3.7, etcdutl 3.7, openssl
 import { spawnSync } from 'node:child_process'
 import { copyFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs'

@@ -1,7 +1,7 @@
 // Three machines run etcd with TLS under the unit of Debian's etcd-server. They move to the executable under load, as
 // docs/operating/migration.md says, by a new /usr/bin/etcd and `systemctl restart`. Then they all reboot.
 //
-// Runs: release, long
+// Runs: release
 // Needs: debian machine, etcd 3.7, etcdctl 3.7
 import { execFileSync } from 'node:child_process'
 import { readFileSync, readdirSync } from 'node:fs'

@@ -1,6 +1,6 @@
 // The procedures of docs/operating/lost-majority.md under the real systemd, with variables and with a configuration file.
 //
-// Runs: release, long
+// Runs: release
 // Needs: debian machine
 import { join } from 'node:path'
 import t from 'tap'

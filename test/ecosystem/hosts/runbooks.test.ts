@@ -1,7 +1,7 @@
 // The life of a cluster under the real systemd, with nothing but the archive and the lines of the manual: certificates,
 // three members, users, a backup, a replaced machine, NOSPACE and back, renewed certificates, a restore.
 //
-// Runs: release, long
+// Runs: release
 // Needs: debian machine, etcd 3.7, etcdctl 3.7
 import { X509Certificate } from 'node:crypto'
 import { join } from 'node:path'

@@ -3,7 +3,7 @@
 //
 //   SETTING='Protect|@mount'     only settings whose name matches the expression
 //
-// Runs: release, long
+// Runs: release
 // Needs: debian machine, etcd 3.7, etcdctl 3.7
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,7 +1,7 @@
 // The units of deploy/ on a new machine, installed by the lines of the manual: with the executable, and with the npm
 // package.
 //
-// Runs: release, long
+// Runs: release
 // Needs: debian machine, etcd 3.7, etcdctl 3.7
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'

@@ -1,7 +1,7 @@
 // Two machines with a witness, under the unit of deploy/ and its sandbox. The credentials are in /etc/default/etcd.
 // It is outside the gate because it boots machines, which takes root and a root file system that the gate does not install.
 //
-// Runs: release, long
+// Runs: release
 // Needs: debian machine, moto_server
 import { join } from 'node:path'
 import t from 'tap'

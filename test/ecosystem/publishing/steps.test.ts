@@ -1,6 +1,6 @@
 // The steps of scripts/release.sh in their order, with registries of this test.
 //
-// Runs: release, long
+// Runs: release
 // Needs: container engine, docker-buildx, docker-registry, helm, etcdctl, openssl
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'

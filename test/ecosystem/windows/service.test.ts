@@ -1,6 +1,6 @@
 // The brief form of the scenario of `startMember` under Wine, with the packed package.
 //
-// Runs: release, long
+// Runs: release
 // Needs: wine for node
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'

@@ -2,8 +2,6 @@
 // while its watchers waited.
 //
 //   QUORATE_SUBJECT=reference    tests the suite itself with real etcd
-//
-// Runs: long
 import t, { type Test } from 'tap'
 import { seededRandom } from '#support/base.ts'
 import { STEADY_LEADER, type ClusterMember } from '../../support/cluster.ts'

@@ -3,7 +3,6 @@
 //   QUORATE_SUBJECT=reference    real etcd on both sides: tests the suite itself
 //   TRANSCRIPT=1                 prints the output of real etcd
 //
-// Runs: long
 // Needs: etcd, etcdctl
 import t from 'tap'
 import { status } from '@grpc/grpc-js'

@@ -1,6 +1,4 @@
 // The brief form of `scenario.ts`, with the packed package.
-//
-// Runs: gate, long
 import t from 'tap'
 import { Workbench } from '../../support/workbench.ts'
 import { thisNode } from './fleet.ts'

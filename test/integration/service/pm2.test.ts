@@ -1,7 +1,6 @@
 // The cron job of docs/node/service.md in four workers of the real PM2, with the packed package, and the upgrade
 // of a service from the last release.
 //
-// Runs: gate, long
 // Needs: pm2
 import {
   cpSync,

@@ -1,7 +1,5 @@
 // Saves snapshots of a running server with every client, restores them with etcd's tool and ours, and serves them with
 // real etcd: with the same keys, leases and hashes, and the members of the new cluster.
-//
-// Runs: long
 import { execFile } from 'node:child_process'
 import { chownSync, existsSync, mkdirSync, readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

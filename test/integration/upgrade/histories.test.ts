@@ -2,7 +2,6 @@
 // the data: of this build, of the last release, or of etcd, which knows no names of histories.
 // test/sim/histories.test.ts has the rest.
 //
-// Runs: long
 // Needs: etcd 3.7
 import { renameSync } from 'node:fs'
 import t, { type Test } from 'tap'

@@ -1,6 +1,4 @@
 // Members of a release that the current build refuses: the refusal, and the remedy that it prints.
-//
-// Runs: long
 import t, { type Test } from 'tap'
 import { OLDEST_PEER_RELEASE } from '#src/net/peer/release.ts'
 import { matches } from '#support/match.ts'

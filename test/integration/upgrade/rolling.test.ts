@@ -1,7 +1,5 @@
 // The rolling upgrade from the last release: members are replaced one by one while clients and an archiver continue,
 // and each build sends the other snapshots when the log is not enough.
-//
-// Runs: long
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'

@@ -1,6 +1,4 @@
 // The last release of store format 2 must refuse a store of format 3, and must not take it for a corrupt one.
-//
-// Runs: long
 import { readFileSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { crc32c } from '@node-rs/crc32'

@@ -1,6 +1,4 @@
 // Opens a data directory of each release with the current build, and compares every recorded value.
-//
-// Runs: long
 import { createHash } from 'node:crypto'
 import { readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

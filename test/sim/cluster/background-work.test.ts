@@ -1,6 +1,6 @@
 // Writers during background work, in a cluster: a compaction near the quota, and the hash of the whole store.
 //
-// Runs: quick, long, computing
+// Runs: quick, computing
 import t from 'tap'
 import { MEMBER } from '#src/env/index.ts'
 import { errors, etcdserverpb } from '#src/proto/index.ts'

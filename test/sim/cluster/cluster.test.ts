@@ -1,6 +1,6 @@
 // A cluster in one process: membership changes and queries between members.
 //
-// Runs: quick, long, computing
+// Runs: quick, computing
 import { ANONYMOUS, MEMBER } from '#src/env/index.ts'
 import t from 'tap'
 import type { LeaseId, MemberId } from '#src/base/index.ts'

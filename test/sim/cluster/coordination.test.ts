@@ -1,6 +1,6 @@
 // Lock and Election on members that share one process and a clock that the tests advance.
 //
-// Runs: quick, long, computing
+// Runs: quick, computing
 import t from 'tap'
 import type { LeaseId } from '#src/base/index.ts'
 import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.ts'

@@ -1,6 +1,6 @@
 // Many writers at once, at a member that lags or is far from its leader.
 //
-// Runs: quick, long, computing
+// Runs: quick, computing
 import t from 'tap'
 import { MEMBER, sleep } from '#src/env/index.ts'
 import { errors, etcdserverpb, messageOf } from '#src/proto/index.ts'

@@ -1,6 +1,6 @@
 // Downgrades in a cluster within one process.
 //
-// Runs: quick, long, computing
+// Runs: quick, computing
 import t from 'tap'
 import type { MemberId } from '#src/base/index.ts'
 import { silentLogger } from '#src/env/index.ts'

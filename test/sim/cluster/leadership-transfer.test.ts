@@ -1,7 +1,7 @@
 // Writes through every member while the leadership moves: no write is lost with the old leader, and none is applied
 // twice.
 //
-// Runs: quick, long, computing
+// Runs: quick, computing
 import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.ts'
 import { MEMBER } from '#src/env/index.ts'
 import t from 'tap'

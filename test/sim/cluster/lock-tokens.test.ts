@@ -1,6 +1,6 @@
 // Lock and Campaign calls that wait longer than their tokens last.
 //
-// Runs: quick, long, computing
+// Runs: quick, computing
 import assert from 'node:assert/strict'
 import t from 'tap'
 import { CallFailed, type MethodDescriptor } from '#src/api/invoker/index.ts'

@@ -1,7 +1,7 @@
 // A whole member with log and backend in memory: errors for clients, start and shutdown.
 // It tests src/member/member.ts, src/member/member-loop.ts, src/member/loop-groups.ts and src/member/lifecycle.ts.
 //
-// Runs: quick, long, computing
+// Runs: quick, computing
 import t from 'tap'
 import { addUser, enableAuth, grantRole } from '#src/core/auth/index.ts'
 import { EMPTY_BYTES as NOTHING, type MemberId } from '#src/base/index.ts'

@@ -1,6 +1,6 @@
 // A watcher whose client pauses while the history is compacted, in a cluster.
 //
-// Runs: quick, long, computing
+// Runs: quick, computing
 import t from 'tap'
 import { COMPACTION_POSTPONE_MS } from '#src/core/mvcc/compaction/postponed-compactions.ts'
 import { MEMBER } from '#src/env/index.ts'

@@ -1,6 +1,6 @@
 // Members whose log or store is slower than the writers, or hangs.
 //
-// Runs: quick, long, computing
+// Runs: quick, computing
 import t from 'tap'
 import { leaseId } from '#src/base/index.ts'
 import { MEMBER, sleep } from '#src/env/index.ts'

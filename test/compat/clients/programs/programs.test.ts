@@ -1,6 +1,4 @@
 // The watches, maps and locks of quorate's client deliver everything in random programs, on quorate and on etcd.
-//
-// Runs: long
 import t from 'tap'
 import { seedsToRun } from '#support/base.ts'
 import { missingReference } from '../../../support/reference-etcd.ts'
