@@ -18,16 +18,21 @@ export class MalformedMember extends Error {
   override readonly name = 'MalformedMember'
 }
 
-/**
- * Encodes exactly like etcd: fields in the order of Go's struct, without the empty ones. etcd ignores `bumpRevision`,
- * with which a forced cluster orders the jump of its revision.
- */
-export function encodeMemberJson(member: MemberRecord & { readonly bumpRevision?: number }): string {
+/** Fields that the context of a conf change has after those of its member. */
+interface ChangeFields {
+  readonly isPromote?: true
+  /** A forced cluster orders the jump of its revision with it. etcd ignores it. */
+  readonly bumpRevision?: number
+}
+
+/** Encodes exactly like etcd: fields in the order of Go's struct, without the empty ones. */
+export function encodeMemberJson(member: MemberRecord, { isPromote, bumpRevision }: ChangeFields = {}): string {
   const parts = [`"id":${member.id}`, `"peerURLs":${goJson(member.peerUrls)}`]
   if (member.isLearner) parts.push('"isLearner":true')
   if (member.name !== '') parts.push(`"name":${goJson(member.name)}`)
   if (member.clientUrls.length > 0) parts.push(`"clientURLs":${goJson(member.clientUrls)}`)
-  if (member.bumpRevision !== undefined) parts.push(`"bumpRevision":${member.bumpRevision}`)
+  if (isPromote) parts.push('"isPromote":true')
+  if (bumpRevision !== undefined) parts.push(`"bumpRevision":${bumpRevision}`)
   return `{${parts.join(',')}}`
 }
 

@@ -87,7 +87,7 @@ export const createPeerHandler = (deps: PeerHttpDeps): HttpHandler => {
 /** Encodes the members in ascending order of ID, as etcd does. */
 const membersJson = (members: readonly MemberRecord[]): string => {
   const sorted = [...members].sort((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0))
-  return `[${sorted.map(encodeMemberJson).join(',')}]\n`
+  return `[${sorted.map((member) => encodeMemberJson(member)).join(',')}]\n`
 }
 
 /**

@@ -132,7 +132,7 @@ function changesFor(own: MemberId, members: readonly MemberRecord[], end: LogEnd
   )
   if (!self.isLearner) return removals
   // Differs: etcd removes all voters in this case, and panics.
-  const promotion = `${encodeMemberJson({ ...self, isLearner: false }).slice(0, -1)},"isPromote":true}`
+  const promotion = encodeMemberJson({ ...self, isLearner: false }, { isPromote: true })
   return [confChange(ConfChangeAddNode, own, promotion), ...removals]
 }
 

@@ -50,7 +50,7 @@ export const jumpOrder = (self: MemberRecord, amount: number): raftpb.ConfChange
   messageOf(raftpb.ConfChange, {
     type: raftpb.ConfChangeType.ConfChangeUpdateNode,
     nodeId: self.id,
-    context: Buffer.from(encodeMemberJson({ ...self, bumpRevision: amount })),
+    context: Buffer.from(encodeMemberJson(self, { bumpRevision: amount })),
   })
 
 /** Returns the amount of a jump that was ordered and is not finished; 0 without one. */
