@@ -116,3 +116,13 @@ t.test('a received store is closed when the disk refuses to complete it', async 
   await rejects(t, catchUpStore(parts, opened, { index: index(9), term: term(1) }), { message: 'no space left' })
   t.equal(directories.steps.at(-1), 'close store.next')
 })
+
+t.test('the newest store is closed when the disk refuses to remove or set aside the other', async (t) => {
+  for (const other of [appliedRows(index(5), 1), undefined]) {
+    const { directories, parts } = await world({ store: appliedRows(index(7), 1), 'store.next': other })
+    directories.remove = directories.setAside = () => Promise.reject(new Error('read-only file system'))
+    const opening = openNewestStore(parts, async () => true)
+    await rejects(t, opening, { message: 'read-only file system' })
+    t.ok(directories.steps.includes('close store'), directories.steps.join())
+  }
+})

@@ -79,7 +79,22 @@ export async function openNewestStore(
   { directories, logger }: StoreParts,
   logReaches: LogHasEntriesAfter = async () => false,
 ): Promise<OpenStore> {
-  const stores = await openAll(directories, logger, logReaches)
+  const stores: OpenStore[] = []
+  try {
+    await openAll(stores, directories, logger, logReaches)
+    return await keepNewest(stores, directories, logger)
+  } catch (error) {
+    // The lock of an open store would refuse the next start in the same process.
+    for (const { backend } of stores) await backend.close()
+    throw error
+  }
+}
+
+async function keepNewest(
+  stores: readonly OpenStore[],
+  directories: BackendDirectories,
+  logger: Logger,
+): Promise<OpenStore> {
   const newest = currentStoreOf(stores, ({ backend }) => appliedIndexOf(backend))!
   for (const store of stores) {
     if (store === newest) continue
@@ -93,31 +108,25 @@ export async function openNewestStore(
   return { directory: newest.directory, backend: await directories.open(newest.directory) }
 }
 
-/** Opens all stores, and sets corrupt ones aside if the log can replace them. Creates a store if none is left. */
+/** Adds all stores to `stores`, and sets corrupt ones aside if the log can replace them. Creates one if none is left. */
 async function openAll(
+  stores: OpenStore[],
   directories: BackendDirectories,
   logger: Logger,
   logReaches: LogHasEntriesAfter,
-): Promise<OpenStore[]> {
+): Promise<void> {
   const found = await directories.list()
-  const stores: OpenStore[] = []
   const corrupt: { readonly directory: StoreDirectory; readonly error: StoreFileCorrupt }[] = []
   for (const directory of found) {
     try {
       stores.push({ directory, backend: await openChecked(directories, directory) })
     } catch (error) {
-      if (!(error instanceof StoreFileCorrupt)) {
-        for (const { backend } of stores) await backend.close()
-        throw error
-      }
+      if (!(error instanceof StoreFileCorrupt)) throw error
       corrupt.push({ directory, error })
     }
   }
   const applied = Math.max(NO_INDEX, ...stores.map(({ backend }) => appliedIndexOf(backend))) as Index
-  if (corrupt.length > 0 && !(await logReaches(applied))) {
-    for (const { backend } of stores) await backend.close()
-    throw corrupt[0]!.error
-  }
+  if (corrupt.length > 0 && !(await logReaches(applied))) throw corrupt[0]!.error
   for (const { directory, error } of corrupt) {
     logger.warn('set a damaged store aside; its state is made again from the log', {
       error,
@@ -127,7 +136,6 @@ async function openAll(
     await directories.setAside(directory)
   }
   if (stores.length === 0) stores.push({ directory: 'store', backend: await directories.open('store') })
-  return stores
 }
 
 /**
