@@ -1,7 +1,6 @@
 // The short version of `npm run chaos`: three members under load. The leader is killed, paused, cut off and terminated;
 // all are killed at once; only one of them comes back. Then the same with one etcd member, with read replicas, and with a
 // pair and a witness. Everything that clients saw must be correct; durations are reported, not checked.
-//
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
