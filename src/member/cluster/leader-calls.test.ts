@@ -140,6 +140,18 @@ t.test('an unexpected error is thrown instead of being returned as a refusal', a
   await clock.settle()
 })
 
+t.test('an overtaken attempt may fail after its call has ended', async (t) => {
+  const { clock, network, calls, ask } = setup()
+  const attempt = Promise.withResolvers<Uint8Array>()
+  network.answer = () => attempt.promise
+  const answers = ask()
+  calls.close()
+  await clock.settle()
+  attempt.reject(new TypeError('late'))
+  await new Promise(setImmediate)
+  t.same(answers, [refusedWith(errors.stopped)])
+})
+
 t.test('close ends waiting and later calls at once', async (t) => {
   const { clock, leadership, calls, ask } = setup()
   leadership.leader = 0n as MemberId

@@ -117,6 +117,8 @@ export class LeaderCalls {
       // void (leader-calls.test.ts).
       if (this.#wakes !== wakes) earlier = attempt.then((late) => (leadership.leader === asked ? late : undefined))
       else answer = await this.#pause(Math.min(pauseMs, Math.max(0, deadlineMs - clock.monotonicMs())), earlier)
+      // The call may end before it waits for that attempt again, whose failure would then end the process.
+      earlier?.catch(() => undefined)
       if (answer !== undefined) return answer
       pauseMs = this.#wakes === wakes ? Math.min(2 * pauseMs, PAUSE_MS) : FIRST_PAUSE_MS
     }
