@@ -65,6 +65,8 @@ async function bundle() {
     bundle: true,
     platform: 'node',
     target: 'node26',
+    // The tracer of Next.js cannot parse it, and its standalone build would then lack the files that ours require.
+    supported: { using: false },
     sourcemap: 'external',
     sourcesContent: false,
     legalComments: 'none',

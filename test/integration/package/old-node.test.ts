@@ -24,6 +24,11 @@ t.test('Node.js 12 can parse the entry points', async (t) => {
   }
 })
 
+t.test('the tracer of Next.js, which knows ES2025, can parse the library and the server', async (t) => {
+  for (const file of ['bundle/library.cjs', 'bundle/server.cjs'])
+    t.doesNotThrow(() => parse(readFileSync(join(repositoryRoot, file), 'utf8'), { ecmaVersion: 2025 }), file)
+})
+
 t.test('a Node.js that is too old gets a one-line error', async (t) => {
   const directory = new Workbench(t).directory()
   cpSync(join(repositoryRoot, 'bin'), join(directory, 'bin'), { recursive: true })
