@@ -71,8 +71,8 @@ for (const file of wanted) {
   if (reason === undefined) runnable.push(file)
   else missing.push(reason)
 }
-if (runnable.some(needsBundle)) bundle()
-const mayStartServers = runnable.some((file) => file.suite !== 'unit' && !isComputing(file))
+const mayStartServers = runnable.some(needsBundle)
+if (mayStartServers) bundle()
 const usesExecutable = !values.quick && !values.changed && !values.package && hasExecutable()
 const executable = usesExecutable && mayStartServers ? buildExecutable() : undefined
 if (mayStartServers) console.log(`tests start ${executable ?? `the package on Node.js ${process.versions.node}`}`)

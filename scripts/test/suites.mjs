@@ -12,7 +12,7 @@ export const root = join(dirname(fileURLToPath(import.meta.url)), '../..')
 
 /** Each stage also runs the files of those before it. */
 const STAGES = ['quick', 'gate', 'release']
-const MARKS = [...STAGES, 'alone', 'computing', 'own process', 'bundle']
+const MARKS = [...STAGES, 'alone', 'computing', 'own process']
 
 /** Directories of test/ whose subdirectories are suites. */
 const GROUPS = ['compat', 'ecosystem', 'integration', 'stress']
@@ -54,8 +54,8 @@ function declaredBy(source) {
 export const isAlone = ({ marks }) => marks.includes('alone')
 export const isComputing = ({ marks }) => marks.includes('computing')
 export const isShared = ({ suite, marks }) => suite === 'unit' && !marks.includes('own process')
-/** Unit tests and simulations run the sources, unless they say otherwise. */
-export const needsBundle = (file) => file.marks.includes('bundle') || (file.suite !== 'unit' && !isComputing(file))
+/** Unit tests and simulations run the sources. */
+export const needsBundle = (file) => file.suite !== 'unit' && !isComputing(file)
 export const isQuick = ({ stage }) => stage === 'quick'
 export const isInGate = ({ stage }) => stage !== 'release'
 

@@ -27,7 +27,7 @@ const TYPES: Readonly<Record<string, string>> = {
   '.png': 'image/png',
 }
 
-/** Directories of the page: next to the bundled program, or relative to the compiled sources. */
+/** Directories of the page: next to the bundled program, or relative to the sources. */
 const DIRECTORIES = ['ui/', '../../../bundle/ui/'].map((path) => fileURLToPath(new URL(path, import.meta.url)))
 
 export async function openStatusPage({ clientUrls, chartHistory }: StatusPageOptions): Promise<HttpPathHandler> {
