@@ -342,6 +342,14 @@ function lacksMarks(facts: WitnessFacts, record: WitnessRecord): boolean {
   return record.marks === undefined || hasMarkChanged(facts, facts.self) || hasMarkChanged(facts, facts.partner)
 }
 
+/**
+ * Returns the marks for a claim. They name the claimant's present mark, or after an earlier claim a release could not
+ * tell that the write of the next one is still on its way.
+ */
+export function marksOfClaim({ self, requests: { record, marks } }: WitnessFacts): Marks | undefined {
+  return record?.marks && { ...record.marks, [hexId(self)]: markOf(marks, self) ?? markOf(record.marks, self) }
+}
+
 /** Returns the member whose mark must be written: for this member's claim, or else before a release. */
 export function memberToMark(facts: WitnessFacts): MemberId | undefined {
   const { record, marks } = facts.requests

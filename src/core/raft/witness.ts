@@ -33,6 +33,7 @@ import {
   isOldLog,
   isSettledLeader,
   markOf,
+  marksOfClaim,
   mayServe,
   memberToMark,
   nextStep,
@@ -343,8 +344,10 @@ export class Witness {
         const id = drawRecordNumber(this.#raft.config.random)
         return this.#swap('create', { clusterId, id, term, holder: 'new', index })
       }
-      case 'claim':
-        return this.#swap(cause!, { ...record, term, holder: self, index: tenure.claimIndex ?? record.index })
+      case 'claim': {
+        const claim = { ...record, term, holder: self, index: tenure.claimIndex ?? record.index }
+        return this.#swap(cause!, { ...claim, marks: marksOfClaim(facts) })
+      }
       case 'mark': {
         const member = memberToMark(facts)!
         return this.#requests.send({ kind: 'mark', tag: markOf(marks, member), member }, 'mark')

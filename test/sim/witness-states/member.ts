@@ -266,8 +266,10 @@ function take(m: Member, step: Exclude<WitnessStep, 'wait'>, rules: Decision): u
       return send({ kind: 'save', ticket: { id: record.id, partner, index: facts.applied } })
     case 'create':
       return swap({ clusterId: facts.clusterId, id: draw(), term, holder: 'new', index })
-    case 'claim':
-      return swap({ ...record, term, holder: self, index: tenure.claimIndex ?? record.index })
+    case 'claim': {
+      const claim = { ...record, term, holder: self, index: tenure.claimIndex ?? record.index }
+      return swap({ ...claim, marks: rules.marksOfClaim(facts) })
+    }
     case 'mark': {
       const member = rules.memberToMark(facts)!
       // The shell draws the content. Here it travels with the request.

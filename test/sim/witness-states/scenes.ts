@@ -94,6 +94,13 @@ export const SCENES = {
     bounds: { suspicion: 1, trust: 1, timeout: 1 },
     reaches: { ...EITHER_SERVES, ...BACK, 'a mark is late': (w) => w.late[0]?.write.kind === 'mark' },
   },
+  'a late write of a second claim in MinIO': {
+    store: MINIO,
+    prelude: protect,
+    bounds: { suspicion: 2, trust: 2, timeout: 1 },
+    omits: /B suspects/,
+    reaches: { 'a mark is late': (w) => w.late[0]?.write.kind === 'mark' },
+  },
   'a repeated write in MinIO': {
     store: MINIO,
     prelude: protect,
