@@ -73,9 +73,11 @@ t.test('a store needs marks unless it refuses an ETag for a missing object, also
         tag !== undefined && (await isMissing(name, signal)) ? answer() : store.swap(name, tag, bytes, signal),
     }
   }
+  let writes = 0
   const rows = [
     ['accepts it', storeThat(ALL), true],
     ['refuses it', answering(async () => false), false],
+    ['fails twice', answering(async () => (++writes % 3 === 0 ? false : Promise.reject(new Error('SlowDown')))), false],
     ['fails', answering(() => Promise.reject(new Error('InternalError'))), true],
   ] as const
   for (const [name, store, needsMarks] of rows) {

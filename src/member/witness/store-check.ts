@@ -24,6 +24,7 @@ const RACES = 10
 /** Each failure adds the first timeout, up to the maximum. */
 const TIMEOUT_MS = 2000
 const TIMEOUT_MAX_MS = 8000
+const MISSING_ATTEMPTS = 3
 const RETRY = { pauseMs: 100, pauseMaxMs: 30_000 }
 
 const IGNORES = 'ignores the conditions of writes'
@@ -107,17 +108,21 @@ export class StoreCheck {
   }
 
   /**
-   * Only such a write can create this object, so it also answers at later starts. After an error the answer is yes:
-   * marks work in every store, and a store that knows no better response to this write must not be refused for it.
+   * Only such a write can create this object, so it also answers at later starts. After repeated errors the answer is
+   * yes: marks work in every store, and a store that knows no better response to this write must not be refused for it.
+   * One error is not enough, since a record keeps its marks, and they slow down each claim.
    */
-  #acceptsTagForMissing(): Promise<boolean> {
+  async #acceptsTagForMissing(): Promise<boolean> {
     const { store } = this.#parts
     const name = `${this.#parts.name}-missing`
-    return this.#timed(
-      async (signal) =>
-        (await store.swap(name, this.#outdatedTag, Buffer.from('\n'), signal)) ||
-        (await store.read(name, signal)) !== undefined,
-    ).catch(() => true)
+    const ask = async (): Promise<boolean> =>
+      (await this.#timed((signal) => store.swap(name, this.#outdatedTag, Buffer.from('\n'), signal))) ||
+      (await this.#timed((signal) => store.read(name, signal))) !== undefined
+    for (let attempt = 0; attempt < MISSING_ATTEMPTS; attempt++) {
+      const answer = await ask().catch(() => undefined)
+      if (answer !== undefined) return answer
+    }
+    return true
   }
 
   async #finish(): Promise<void> {
