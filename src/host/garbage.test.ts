@@ -128,7 +128,7 @@ t.test('a process beyond its limit returns its pages, and collects in full if th
 
 /**
  * Runs `turn` often enough for 96 MiB of buffers, in a process with little memory whose first collections ask for the
- * greatest allowance. Returns the most MiB that it had at once.
+ * greatest allowance. Returns the most MiB that it had at once, beyond those of its start.
  */
 function peakMibOf(turn: string): number {
   const script = `
@@ -142,6 +142,8 @@ function peakMibOf(turn: string): number {
     const { boundGarbage } = steerCollector()
     for (let i = 0; i < 10; i++) await sleep(3, gc())
     const kept = []
+    // The memory of the program that strips types counts too, unless the compile cache has made it needless.
+    const beforeBytes = getHeapStatistics().external_memory
     let peakBytes = 0
     for (let i = 0; i < 384; i++) {
       ${turn}
@@ -149,7 +151,7 @@ function peakMibOf(turn: string): number {
       boundGarbage()
       peakBytes = Math.max(peakBytes, getHeapStatistics().external_memory)
     }
-    console.log(peakBytes / ${MIB})`
+    console.log((peakBytes - beforeBytes) / ${MIB})`
   // Without threads that mark and sweep, the peak does not depend on what else the machine does.
   const args = ['--single-threaded-gc', '--expose-gc', '--input-type=module', '-e', script]
   return Number(execFileSync(process.execPath, args, { encoding: 'utf8' }))
@@ -159,8 +161,8 @@ t.test(
   "V8's dead buffers stay near the allowance, where by itself it keeps 32 MiB of young and 64 of old",
   async (t) => {
     const young = peakMibOf('Buffer.allocUnsafeSlow(2 ** 18)')
-    t.ok(young < 8, `${young} MiB of young ones`)
+    t.ok(young < 5, `${young} MiB of young ones`)
     const old = peakMibOf('kept[i % 40] = Buffer.allocUnsafeSlow(2 ** 18)')
-    t.ok(old < 45, `${old} MiB of old ones, of which 10 are live`)
+    t.ok(old < 42, `${old} MiB of old ones, of which 10 are live`)
   },
 )
