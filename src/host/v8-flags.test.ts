@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { globSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { matches } from '#support/match.ts'
 import { CHECKED_V8, V8_FLAGS, unknownFlags } from './v8-flags.ts'
 
 const skip = !process.versions.v8.startsWith(CHECKED_V8) && 'needs the V8 that the flags were chosen for'
@@ -29,7 +30,7 @@ t.test('another V8 gets only the flags that it knows', async (t) => {
 })
 
 t.test('the checked V8 gets all flags, without the cost of asking', async (t) => {
-  t.match(setFlagsOn(`${CHECKED_V8}1`), ['function', /--no-gone/])
+  matches(t, setFlagsOn(`${CHECKED_V8}1`), ['function', /--no-gone/])
 })
 
 t.test('no other file sets a flag', async (t) => {

@@ -6,6 +6,7 @@
 // Runs: computing
 import { readFileSync } from 'node:fs'
 import t from 'tap'
+import { matches } from '#support/match.ts'
 import * as decision from '#src/core/raft/witness-decision.ts'
 import { FILES, NO_OLD_LOG, decisionWith } from './raft/witness-rules.ts'
 import { LIVENESS, SAFETY } from './witness-states/rules.ts'
@@ -29,7 +30,7 @@ for (const [name, scene] of Object.entries(SCENES)) {
 
 for (const name of ['a deletion in MinIO', 'a renewal that MinIO gets after a deletion'] as const) {
   const scene = { ...SCENES[name], store: { isLenient: true, needsMarks: false } }
-  t.match(violationOf(walk(scene, decision, true)), UNSAFE, `without marks, ${name} is unsafe`)
+  matches(t, violationOf(walk(scene, decision, true)), UNSAFE, `without marks, ${name} is unsafe`)
 }
 
 const named = readFileSync(new URL(FILES[0]!), 'utf8').matchAll(/Rule `([\w-]+)`/g)
@@ -40,7 +41,7 @@ t.same(
 )
 
 for (const [name, [scene, edits]] of Object.entries(SAFETY))
-  t.match(violationOf(walk(SCENES[scene], await decisionWith(edits), true)), UNSAFE, `safety needs ${name}`)
+  matches(t, violationOf(walk(SCENES[scene], await decisionWith(edits), true)), UNSAFE, `safety needs ${name}`)
 
 const withoutOldLog = walk(SCENES['both suspect each other'], await decisionWith([NO_OLD_LOG]))
 t.equal(withoutOldLog.violation, undefined, 'without old copies of disks, safety does not need the check for them')

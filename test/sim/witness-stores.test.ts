@@ -59,7 +59,7 @@ const outlivesDeletion =
   (write: 'claim' | 'renewal', deleted: RegExp): Script =>
   async (stage) => {
     const { bucket, network, timeline } = stage.world
-    const deletion = Promise.withResolvers<void>()
+    const deletion: PromiseWithResolvers<void> = Promise.withResolvers()
     let [slowHost, isHeld] = ['', false]
     alterSwaps(stage, (store, host) => async (name, ...rest) => {
       if (host === slowHost && name === 'witness') {

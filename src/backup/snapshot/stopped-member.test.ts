@@ -1,6 +1,6 @@
-import { randomBytes } from 'node:crypto'
 import { rmSync } from 'node:fs'
 import t, { type Test } from 'tap'
+import { rejects } from '#support/match.ts'
 import { NO_LEASE, index, keyOf, term } from '../../base/index.ts'
 import { collectBatch } from '../../core/apply/index.ts'
 import { hintOf } from '../../core/mvcc/index.ts'
@@ -53,11 +53,11 @@ t.test('holds every store until disposal, and none after a failed attempt', asyn
   const dataDir = await dataDirWith(t, 9, 7)
   const locked = { name: 'BackendLocked' }
   const other = await openStore(dataDir, 'store.next')
-  await t.rejects(openStopped(dataDir, { ...parts, access: 'read' }), locked)
+  await rejects(t, openStopped(dataDir, { ...parts, access: 'read' }), locked)
   await other.close()
   {
     await using _ = await openStopped(dataDir, { ...parts, access: 'read' })
-    for (const directory of ['store', 'store.next'] as const) await t.rejects(openStore(dataDir, directory), locked)
+    for (const directory of ['store', 'store.next'] as const) await rejects(t, openStore(dataDir, directory), locked)
   }
   for (const directory of ['store', 'store.next'] as const) await (await openStore(dataDir, directory)).close()
 })
@@ -80,13 +80,13 @@ t.test('verify goes on after a missing log and a locked store, and closes the st
 
 t.test('an encrypted member needs its keys, and a plain store in it is read but not converted', async (t) => {
   const dataDir = await dataDirWith(t, 9, 7)
-  const keys = [{ id: 'one', secret: randomBytes(32) }]
+  const keys = [{ id: 'one', secret: Buffer.alloc(32, 1) }]
   await Keyring.create(parts.fs, `${dataDir}/member`, keys)
   for (const access of ['read', 'write', 'verify'] as const)
-    await t.rejects(openStopped(dataDir, { ...parts, access }), { name: 'KeyRefused' }, access)
-  await t.rejects(openStopped(dataDir, { ...parts, access: 'salvage' }), { name: 'KeyRefused' })
-  await t.rejects(openStopped(dataDir, { ...parts, keys, access: 'export' }), /etcd cannot take it over/)
-  await t.rejects(openStopped(dataDir, { ...parts, keys, access: 'write' }), /has to be converted first/)
+    await rejects(t, openStopped(dataDir, { ...parts, access }), { name: 'KeyRefused' }, access)
+  await rejects(t, openStopped(dataDir, { ...parts, access: 'salvage' }), { name: 'KeyRefused' })
+  await rejects(t, openStopped(dataDir, { ...parts, keys, access: 'export' }), /etcd cannot take it over/)
+  await rejects(t, openStopped(dataDir, { ...parts, keys, access: 'write' }), /has to be converted first/)
   const guard = `${dataDir}/member/.touch`
   rmSync(guard, { recursive: true })
   await using member = await openStopped(dataDir, { ...parts, keys, access: 'read' })

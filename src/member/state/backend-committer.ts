@@ -75,7 +75,7 @@ interface Latch {
 }
 
 function newLatch(): Latch {
-  const { promise: over, resolve: end } = Promise.withResolvers<void>()
+  const { promise: over, resolve: end }: PromiseWithResolvers<void> = Promise.withResolvers()
   return { over, end }
 }
 

@@ -4,6 +4,7 @@ import { cpSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parse } from 'acorn'
 import t from 'tap'
+import { matches } from '#support/match.ts'
 import { repositoryRoot } from '../../support/repository.ts'
 import { Workbench } from '../../support/workbench.ts'
 
@@ -80,5 +81,5 @@ t.test('on an early Node.js 26, the library loads but starts no server', async (
 
 t.test('the package of the client allows every Node.js 26', async (t) => {
   const manifest: unknown = JSON.parse(readFileSync(join(repositoryRoot, 'bundle/client/package.json'), 'utf8'))
-  t.has(manifest, { engines: { node: '>=26' } })
+  matches(t, manifest, { engines: { node: '>=26' } })
 })

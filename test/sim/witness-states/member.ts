@@ -92,8 +92,19 @@ const atStart = () =>
   }) as const
 
 export const newMember = (name: Name, traits: Pick<Member, 'hasSlowDisk' | 'isOld' | 'voters'>): Member => ({
-  ...{ name, ...traits, ...atStart(), bucket: 0, ticket: undefined, startCheck: 'passed' },
-  ...{ term: 0, syncedTerm: 0, log: [], stable: 0, committed: 0, applied: 0, draws: 0 },
+  name,
+  ...traits,
+  ...atStart(),
+  bucket: 0,
+  ticket: undefined,
+  startCheck: 'passed',
+  term: 0,
+  syncedTerm: 0,
+  log: [],
+  stable: 0,
+  committed: 0,
+  applied: 0,
+  draws: 0,
 })
 
 export function restart(m: Member): void {
@@ -203,7 +214,12 @@ export function factsOf(m: Member): WitnessFacts {
       unwrittenPolls: m.isWriteDue ? Infinity : 0,
       runningPolls: m.isStartOverdue ? Infinity : 0,
       // These only cause pauses and reports, or concern the record of another cluster.
-      ...{ isFailing: false, failedSwaps: 0, unreadPolls: 0, soundPolls: Infinity, ageMs: 0, changes: 0 },
+      isFailing: false,
+      failedSwaps: 0,
+      unreadPolls: 0,
+      soundPolls: Infinity,
+      ageMs: 0,
+      changes: 0,
     },
   }
 }
@@ -273,7 +289,8 @@ function take(m: Member, step: Exclude<WitnessStep, 'wait'>, rules: Decision): u
     case 'mark': {
       const member = rules.memberToMark(facts)!
       // The shell draws the content. Here it travels with the request.
-      return send({ kind: 'mark', tag: rules.markOf(marks, member), member, ...{ content: draw() } })
+      const request = { kind: 'mark', tag: rules.markOf(marks, member), member, content: draw() } as const
+      return send(request)
     }
     case 'release':
       return swap({ ...record, term, holder: 'free', index, marks })

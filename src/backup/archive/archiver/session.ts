@@ -107,7 +107,7 @@ export class ArchiverSession {
   /** Aborts the pause between two listings of leases. */
   #leasePause = new AbortController()
   /** Settles when the log has started or the session has ended. */
-  readonly #begun = Promise.withResolvers<void>()
+  readonly #begun: PromiseWithResolvers<void> = Promise.withResolvers()
 
   constructor(options: SessionOptions) {
     this.#options = options
