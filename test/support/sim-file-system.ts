@@ -44,36 +44,59 @@ interface Undo {
   readonly before: Uint8Array
 }
 
+/** Most bytes of a log are preallocated zeros. A file does not store those at its end, so that nothing copies them. */
 class SimFile {
-  bytes = new Uint8Array(0)
+  size = 0
+  /** Number of blocks that take space. */
+  usedBlocks = 0
+  /** The first bytes; the others are zeros. Invariant: so is the memory beyond this view. */
+  #stored = new Uint8Array(0)
   /** Size at the last sync, and every size since. */
   #durableSize = 0
   #sizes: number[] = []
   /** Changes that are not durable, oldest first. */
   #undo: Undo[] = []
-  /** Blocks that take space. */
-  readonly blocks = new Set<number>()
+  /** Whether each block takes space. */
+  readonly #isUsed: boolean[] = []
+
+  /** Returns all bytes, without a copy. */
+  content(): Uint8Array {
+    this.#storeUpTo(this.size)
+    return this.#stored
+  }
+
+  read(position: number, length: number): Uint8Array {
+    const bytes = new Uint8Array(Math.max(0, Math.min(length, this.size - position)))
+    bytes.set(this.#stored.subarray(position, position + length))
+    return bytes
+  }
+
+  readInto(target: Uint8Array, position: number): number {
+    const length = Math.max(0, Math.min(target.length, this.size - position))
+    const stored = this.#stored.subarray(position, position + length)
+    target.fill(0, stored.length, length).set(stored)
+    return length
+  }
 
   /** Returns the blocks that a write would add. */
   newBlocks(position: number, length: number): number[] {
     const added: number[] = []
     for (let block = Math.floor(position / BLOCK); block * BLOCK < position + length; block++) {
-      if (length > 0 && !this.blocks.has(block)) added.push(block)
+      if (length > 0 && this.#isUsed[block] !== true) added.push(block)
     }
     return added
   }
 
   /** Replaces the content durably. */
   replace(bytes: Uint8Array): void {
-    this.bytes = Uint8Array.from(bytes)
-    this.#dropBlocksBeyondEnd()
+    this.#stored = new Uint8Array(bytes)
+    this.#setSize(bytes.length)
     this.sync()
   }
 
   resize(size: number): void {
-    const before = this.bytes.length
     // The part that is cut off reads as zeros if the size grows again.
-    this.#remember(Math.min(size, before), before)
+    this.#remember(Math.min(size, this.size), this.size)
     this.#setSize(size)
     this.#sizes.push(size)
   }
@@ -81,14 +104,17 @@ class SimFile {
   write(data: Uint8Array, position: number): void {
     if (data.length === 0) return
     const end = position + data.length
-    if (end > this.bytes.length) this.resize(end)
-    for (const block of this.newBlocks(position, data.length)) this.blocks.add(block)
+    if (end > this.size) this.resize(end)
+    for (const block of this.newBlocks(position, data.length)) {
+      this.#isUsed[block] = true
+      this.usedBlocks++
+    }
     this.#remember(position, end)
-    this.bytes.set(data, position)
+    this.#store(data, position)
   }
 
   sync(): void {
-    this.#durableSize = this.bytes.length
+    this.#durableSize = this.size
     this.#undo = []
     this.#sizes = []
   }
@@ -112,12 +138,13 @@ class SimFile {
     for (const { first, end, before } of this.#undo)
       for (let sector = first; sector < end; sector++)
         states.set(sector, [...(states.get(sector) ?? []), sectorOf(before, sector - first)])
-    for (const [sector, earlier] of states) earlier.push(sectorOf(this.bytes, sector).slice(), earlier.shift()!)
+    for (const [sector, earlier] of states) earlier.push(sectorOf(this.#stored, sector).slice(), earlier.shift()!)
     const sizes = [this.#durableSize, ...this.#sizes]
     this.#setSize(sizes[random.below(sizes.length)]!)
     for (const [sector, all] of states) {
-      const target = sectorOf(this.bytes, sector)
-      target.fill(0).set(all[random.below(all.length)]!.subarray(0, target.length))
+      const start = sector * SECTOR
+      this.#stored.fill(0, start, start + SECTOR)
+      this.#store(all[random.below(all.length)]!.subarray(0, Math.max(0, this.size - start)), start)
     }
     this.sync()
   }
@@ -125,23 +152,42 @@ class SimFile {
   /** Saves the sectors of `[start, end)`, which are about to change. */
   #remember(start: number, end: number): void {
     const [first, last] = [Math.floor(start / SECTOR), Math.ceil(end / SECTOR)]
-    if (first < last) this.#undo.push({ first, end: last, before: this.bytes.slice(first * SECTOR, last * SECTOR) })
+    if (first < last) this.#undo.push({ first, end: last, before: this.#stored.slice(first * SECTOR, last * SECTOR) })
   }
 
-  /** Invariant: the memory beyond the end holds zeros. */
+  #store(data: Uint8Array, position: number): void {
+    const kept = withoutLastZeros(data, Math.max(0, this.#stored.length - position))
+    if (kept.length === 0) return
+    this.#storeUpTo(position + kept.length)
+    this.#stored.set(kept, position)
+  }
+
+  #storeUpTo(end: number): void {
+    const stored = this.#stored
+    if (end <= stored.length) return
+    const fits = end <= stored.buffer.byteLength
+    this.#stored = new Uint8Array(fits ? stored.buffer : new ArrayBuffer(Math.max(end, 2 * stored.length)), 0, end)
+    if (!fits) this.#stored.set(stored)
+  }
+
   #setSize(size: number): void {
-    const { bytes } = this
-    if (size > bytes.buffer.byteLength) {
-      this.bytes = new Uint8Array(new ArrayBuffer(Math.max(size, 2 * bytes.length)), 0, size)
-      return this.bytes.set(bytes)
-    }
-    this.bytes = new Uint8Array(bytes.fill(0, size).buffer, 0, size)
-    if (size < bytes.length) this.#dropBlocksBeyondEnd()
+    this.size = size
+    if (size < this.#stored.length) this.#stored = this.#stored.fill(0, size).subarray(0, size)
+    while (this.#isUsed.length > Math.ceil(size / BLOCK)) if (this.#isUsed.pop() === true) this.usedBlocks--
   }
+}
 
-  #dropBlocksBeyondEnd(): void {
-    for (const block of this.blocks) if (block * BLOCK >= this.bytes.length) this.blocks.delete(block)
+const ZEROS = Buffer.alloc(16 * 1024)
+
+/** Drops most of the zeros at the end of `data`, but keeps `lengthMin` bytes. */
+function withoutLastZeros(data: Uint8Array, lengthMin: number): Uint8Array {
+  let end = data.length
+  while (end > lengthMin && data[end - 1] === 0) {
+    const start = Math.max(lengthMin, end - ZEROS.length)
+    if (ZEROS.compare(data, start, end, 0, end - start) !== 0) break
+    end = start
   }
+  return data.subarray(0, end)
 }
 
 /**
@@ -268,11 +314,11 @@ export class SimFileSystem implements FileSystem {
     freeBytes: async () => this.freeBytes,
     disk: async (path) => {
       const node = this.#find(path)
-      const fileBytes = node instanceof SimFile ? node.bytes.length : 0
+      const fileBytes = node instanceof SimFile ? node.size : 0
       return { device: 1, totalBytes: this.capacityBytes, freeBytes: this.freeBytes, fileBytes }
     },
     files: async function* (this: SimFileSystem, dir: string) {
-      for (const [path, file] of filesOf(this.#find(dir))) yield { path, bytes: file.blocks.size * BLOCK }
+      for (const [path, file] of filesOf(this.#find(dir))) yield { path, bytes: file.usedBlocks * BLOCK }
     }.bind(this),
   }
 
@@ -301,7 +347,7 @@ export class SimFileSystem implements FileSystem {
 
   /** Returns the live content, for tests that corrupt files. */
   content(path: string): Uint8Array {
-    return this.#file(path).bytes
+    return this.#file(path).content()
   }
 
   replace(path: string, bytes: Uint8Array): void {
@@ -337,7 +383,7 @@ export class SimFileSystem implements FileSystem {
 
   async readFile(path: string): Promise<Uint8Array> {
     await this.#turn()
-    return this.#file(path).bytes.slice()
+    return this.#file(path).read(0, Infinity)
   }
 
   readOperatorFile(path: string): Promise<Uint8Array> {
@@ -397,7 +443,7 @@ export class SimFileSystem implements FileSystem {
   async copy(from: string, to: string): Promise<void> {
     await this.#operation(undefined, true)
     const copy = new SimFile()
-    this.#write(copy, this.#file(from).bytes, 0)
+    this.#write(copy, this.#file(from).content(), 0)
     copy.sync()
     const { directory, name } = this.#parent(to)
     directory.change(new Map([[name, copy]]))
@@ -450,13 +496,11 @@ export class SimFileSystem implements FileSystem {
       read: async (position, length) => {
         use()
         await this.#turn()
-        return file.bytes.slice(position, position + length)
+        return file.read(position, length)
       },
       readNow: (target, position) => {
         use()
-        const bytes = file.bytes.subarray(position, position + target.length)
-        target.set(bytes)
-        return bytes.length
+        return file.readInto(target, position)
       },
       syncData: async () => {
         use()
@@ -473,12 +517,12 @@ export class SimFileSystem implements FileSystem {
       preallocate: async (sizeBytes) => {
         use()
         await this.#operation()
-        if (file.bytes.length < sizeBytes) file.resize(sizeBytes)
+        if (file.size < sizeBytes) file.resize(sizeBytes)
       },
       sizeBytes: async () => {
         use()
         await this.#turn()
-        return file.bytes.length
+        return file.size
       },
       linkCount: async () => {
         use()
@@ -494,7 +538,8 @@ export class SimFileSystem implements FileSystem {
 
   #write(file: SimFile, bytes: Uint8Array, position: number): void {
     if (++this.writes === this.fillAtWrite) this.fill()
-    const refused = file.newBlocks(position, bytes.length)[Math.floor(this.freeBytes / BLOCK)]
+    const added = file.newBlocks(position, bytes.length)
+    const refused = added.length === 0 ? undefined : added[Math.floor(this.freeBytes / BLOCK)]
     if (refused === undefined) return file.write(bytes, position)
     file.write(bytes.subarray(0, Math.max(0, refused * BLOCK - position)), position)
     throw failure('ENOSPC', `write ${this.writes}`)
@@ -556,7 +601,7 @@ const linksTo = (file: SimFile, node: SimNode): number =>
     : [...node.names.values()].reduce((sum, child) => sum + linksTo(file, child), 0)
 
 function blocksOf(node: SimNode): number {
-  if (node instanceof SimFile) return node.blocks.size
+  if (node instanceof SimFile) return node.usedBlocks
   let blocks = 0
   for (const child of node.names.values()) blocks += blocksOf(child)
   return blocks
