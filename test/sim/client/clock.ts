@@ -7,6 +7,7 @@ import type { Clock, Timer } from '#src/env/index.ts'
 
 interface Event {
   readonly dueMs: number
+  readonly owner: ProcessClock | undefined
   run: (() => void) | undefined
 }
 
@@ -22,10 +23,10 @@ export class Timeline {
   /** The process whose code runs in the current event. */
   running: ProcessClock | undefined
   /** The next event is the last one. Events of one instant run in the order in which they were added. */
-  readonly #events: Event[] = []
+  #events: Event[] = []
 
-  after(delayMs: number, run: () => void): Timer {
-    const event: Event = { dueMs: this.nowMs + Math.max(0, delayMs), run }
+  after(delayMs: number, run: () => void, owner?: ProcessClock): Timer {
+    const event: Event = { dueMs: this.nowMs + Math.max(0, delayMs), owner, run }
     const events = this.#events
     let at = 0
     for (let end = events.length; at < end;) {
@@ -35,6 +36,10 @@ export class Timeline {
     }
     events.splice(at, 0, event)
     return { cancel: () => void (event.run = undefined) }
+  }
+
+  dropEventsOf(owner: ProcessClock): void {
+    this.#events = this.#events.filter((event) => event.owner !== owner)
   }
 
   sleep(ms: number): Promise<void> {
@@ -146,6 +151,8 @@ export class ProcessClock implements Clock {
   end(): void {
     this.#state = 'ended'
     this.#held = []
+    // Its timers would keep the process in memory, with its disks, until they are due.
+    this.#timeline.dropEventsOf(this)
   }
 
   monotonicMs(): number {
@@ -169,7 +176,7 @@ export class ProcessClock implements Clock {
       cancel()
       callback()
     }
-    const timer = this.#timeline.after(delayMs, () => this.run(fire))
+    const timer = this.#timeline.after(delayMs, () => this.run(fire), this)
     return { cancel }
   }
 
