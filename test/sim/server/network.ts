@@ -263,7 +263,8 @@ class SimSocket extends Duplex {
       else if (typeof segment === 'string') {
         const code = this.connecting ? 'ECONNREFUSED' : 'ECONNRESET'
         const text = this.connecting ? `connect ${code} ${this.remoteAddress}:${this.remotePort}` : `read ${code}`
-        this.destroy(Object.assign(new Error(text), { code }))
+        // `destroy` reads the stack, which is slow to format and shows only the simulator.
+        this.destroy(Object.assign(new Error(text), { code, stack: `Error: ${text}` }))
       } else {
         this.#bufferedBytes += segment.length
         if (this.push(segment)) this._read()
