@@ -59,6 +59,8 @@ const crashesAtEveryWrite =
   (count: number): Script =>
   async (stage) => {
     const { timeline } = stage.world
+    // The log's segments grow with the disk, and each of the hundreds of starts reads and rewrites their zeros.
+    stage.world.scenario = { ...stage.world.scenario, diskBytes: 8 * 1024 * 1024 }
     const [survivor, ...lost] = await bootstrapWithFile(stage, count)
     const usual = survivor.flags
     await timeline.sleep(3000)
