@@ -15,8 +15,8 @@ const SHORT_LOG = ['--snapshot-count=100', '--experimental-snapshot-catchup-entr
 const VALUE = seededRandom().bytes(2048)
 /** More than the log keeps for a member. */
 const WRITES_BEYOND_LOG = 250
-/** More than may be in flight to a paused member, if few of them share a message. */
-const WRITES_IN_PAUSE = 2500
+/** The leader sends this many appends to a member that does not respond. */
+const MESSAGES_IN_FLIGHT = 512
 const KEYS = 500
 
 // The cases share a cluster. The first one watches from the first write on, and the second compacts.
@@ -85,7 +85,8 @@ t.test('watchers of a paused member see every revision once', async (t) => {
   ] as const
   t.same(await revisionsUpTo(past, before), range(2, before))
   still.pause()
-  const last = await write(first, WRITES_IN_PAUSE, 2)
+  // One write at a time, so that no two share a message.
+  const last = await write(first, MESSAGES_IN_FLIGHT + WRITES_BEYOND_LOG, 1)
   still.resume()
   t.same(await revisionsUpTo(live, last), range(before + 1, last), 'the live watch')
   t.same(await revisionsUpTo(past, last), range(before + 1, last), 'the one that started in the past')
