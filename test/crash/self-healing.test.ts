@@ -8,7 +8,7 @@ import type { ClusterMember } from '../support/cluster.ts'
 import { openStoreIn } from '../support/disk-store.ts'
 import { insist } from '../support/elections.ts'
 import { Ledger } from '../support/ledger.ts'
-import type { MemberListResponse } from '../support/messages.ts'
+import type { MemberListResponse, PutResponse } from '../support/messages.ts'
 import { delay, waitFor } from '../support/wait.ts'
 import { Workbench } from '../support/workbench.ts'
 import { EMPTY_BYTES } from '#src/base/index.ts'
@@ -24,6 +24,9 @@ const FLAGS = ['--snapshot-count=100', '--snapshot-catchup-entries=50', '--max-s
 /** More than `--snapshot-count` and `--snapshot-catchup-entries`. */
 const WRITES = 120
 const BURST_WRITERS = 40
+const PUT_TIMEOUT_MS = 5000
+/** A write that shares its round with no other is the dearest, and most of the time the test waits for a rebuild. */
+const STEADY_PAUSE_MS = 400
 
 const filesOf = ({ dataDir }: ClusterMember, directory: string, pattern: RegExp): string[] =>
   readdirSync(join(dataDir, 'member', directory))
@@ -38,8 +41,10 @@ const storeFiles = (member: ClusterMember, pattern: RegExp): string[] =>
 const flip = (path: string | undefined, where: (bytes: Buffer) => number): void => {
   if (path === undefined) throw new Error('no such file')
   const bytes = readFileSync(path)
-  bytes[where(bytes)]! ^= 1
-  writeFileSync(path, bytes)
+  const at = where(bytes)
+  bytes[at]! ^= 1
+  // Leaves the rest in place, which in a log is up to 64 MB.
+  writeFileSync(path, bytes.subarray(0, at + 1), { flag: 'r+' })
 }
 
 /** A log is preallocated: most of its 64 MB are zeros. */
@@ -143,10 +148,19 @@ t.test('heals a flipped bit in each kind of file of a member, and an old copy of
   const [first, second, third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
   const foreign = foreignInMember(directoriesIn(join(third.dataDir, 'member')))
   await plant(nodeFileSystem(), foreign)
-  const ledger = new Ledger({ valueBytes: 500, timeoutMs: 5000, pauseMs: 100 })
+  const ledger = new Ledger({ valueBytes: 500, timeoutMs: PUT_TIMEOUT_MS, pauseMs: 100 })
   const startWriter = () => workbench.own(ledger.startWriting([first, second]))
   // One writer continues throughout. The others would only use up the processor while the test waits for a member.
-  const writer = startWriter()
+  let sent = 0
+  const writer = workbench.own(
+    ledger.startWritingWith(async ({ key, value }) => {
+      await delay(STEADY_PAUSE_MS)
+      const { client } = sent++ % 2 === 0 ? first : second
+      const put = { key: Buffer.from(key), value: Buffer.from(value) }
+      const outcome = await client.attempt<PutResponse>('KV/Put', put, { timeoutMs: PUT_TIMEOUT_MS })
+      return outcome.ok ? Number(outcome.value.header.revision) : undefined
+    }),
+  )
   const underLoad = async (work: () => Promise<void>): Promise<void> => {
     const others = Array.from({ length: BURST_WRITERS }, startWriter)
     await work()
