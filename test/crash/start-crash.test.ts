@@ -75,6 +75,15 @@ async function copyTree(from: SimFileSystem, to: SimFileSystem, path = ''): Prom
   await to.syncDirectory(path)
 }
 
+const configs = new Map<string, ServerConfig>()
+
+/** Thousands of starts share a few sets of flags. */
+const configOf = (flags: readonly string[]): ServerConfig =>
+  configs.getOrInsertComputed(flags.join(' '), () => {
+    const outcome = loadConfig(['--data-dir=/data', ...flags], {}, () => EMPTY_BYTES)
+    return (outcome as { config: ServerConfig }).config
+  })
+
 class Machine {
   readonly fs = new SimFileSystem({ random: seededRandom(1) })
   freeBytes = Infinity
@@ -95,8 +104,7 @@ class Machine {
 
   /** Starts as a server does, and returns a text with all of the member's state. */
   async start(flags: readonly string[]): Promise<string> {
-    const outcome = loadConfig(['--data-dir=/data', ...flags], {}, () => EMPTY_BYTES)
-    const { config } = outcome as { config: ServerConfig }
+    const config = configOf(flags)
     this.steps = []
     const logger = { ...silentLogger, debug: (_: string, { step = '' } = {}) => void this.steps.push(step) }
     const memory = new MemoryBudget(config, MEMORY)
