@@ -25,6 +25,8 @@ import { Workbench } from '../../support/workbench.ts'
 
 const KEYS = 400
 const LANES = 4
+/** Writes that share a round are cheaper. */
+const FILLING_LANES = 32
 /** Any but root. */
 const OTHER_USER = 4242
 const run = promisify(execFile)
@@ -43,7 +45,7 @@ const quorate = async (...args: string[]): Promise<CommandResult> => {
 }
 
 /** Makes puts, deletes and transactions until it is stopped, which returns the last revision. */
-const writing = (client: GrpcClient, lease: string): (() => Promise<number>) => {
+const writing = (client: GrpcClient, lease: string, count = LANES): (() => Promise<number>) => {
   let stopped = false
   let revision = 0
   let next = 0
@@ -63,7 +65,7 @@ const writing = (client: GrpcClient, lease: string): (() => Promise<number>) => 
       revision = Math.max(revision, Number(header.revision))
     }
   }
-  const lanes = Promise.all(Array.from({ length: LANES }, lane))
+  const lanes = Promise.all(Array.from({ length: count }, lane))
   return async () => {
     stopped = true
     await lanes
@@ -85,7 +87,7 @@ const fill = async (workbench: Workbench): Promise<Filled> => {
   const server = await workbench.start('quorate')
   const client = workbench.own(new GrpcClient(server.endpoint))
   const { ID: lease } = await client.call<LeaseGrantResponse>('Lease/LeaseGrant', { TTL: '5000' })
-  const stop = writing(client, lease)
+  const stop = writing(client, lease, FILLING_LANES)
   const revision = async (): Promise<number> =>
     Number((await client.call<StatusResponse>('Maintenance/Status')).header.revision)
   await waitFor('several versions of each key', async () => (await revision()) > 5 * KEYS)
@@ -344,11 +346,12 @@ t.test("verify reads quorate's data directories, and reports corruption", { skip
   )
 
   const segment = join(dataDir, 'member/wal/0000000000000000-0000000000000000.wal')
-  const bytes = readFileSync(segment)
-  writeFileSync(segment, Buffer.from(bytes).fill(0x55, 2000, 2003))
+  // Only its head is written again: the file has 64 MB.
+  const head = readFileSync(segment).subarray(0, 2003)
+  writeFileSync(segment, Buffer.from(head).fill(0x55, 2000), { flag: 'r+' })
   const damaged = await attempt(...args)
   t.equal(damaged.code, 1)
   t.match(damaged.stdout, /"part":"log","ok":false,"problem":".*0000\.wal: .* at offset/)
-  writeFileSync(segment, bytes)
+  writeFileSync(segment, head, { flag: 'r+' })
   await verify()
 })
