@@ -18,6 +18,9 @@ const RESOURCE_EXHAUSTED = 8
 const SELDOM = { intervalMs: 250 }
 /** Long keys fill the index with few requests. */
 const keyOf = (i: number): Buffer => Buffer.from(`key/${i}/`.padEnd(4000, 'x'))
+/** With 192 MiB, two indexes together have room for 13,700 keys. */
+const KEYS_OF_SNAPSHOT = 8000
+const MISSED_PUTS = 30
 
 await t.test('a full key index refuses new keys and nothing else', async (t) => {
   const workbench = new Workbench(t)
@@ -28,7 +31,8 @@ await t.test('a full key index refuses new keys and nothing else', async (t) => 
     return { server, client: workbench.own(new GrpcClient(server.endpoint)) }
   }
 
-  const first = await start('256Mi')
+  // Just enough for an index that is far beyond its share at the least limit, 192Mi.
+  const first = await start('208Mi')
   let keys = 0
   for (; ; keys += 100) {
     const success = Array.from({ length: 100 }, (_, i) => ({ request_put: { key: keyOf(keys + i) } }))
@@ -49,8 +53,11 @@ await t.test('a full key index refuses new keys and nothing else', async (t) => 
   t.match(metrics, /^quorate_memory_refused_writes_total 1$/m)
   t.match(metrics, /^quorate_admission_writes_total\{reason="key_index",verdict="refuse"\} 1$/m)
   const status = () => quorateCommand(workbench, ['status', `--endpoints=${first.server.endpoint}`])
-  await waitFor('the refusal in the status', async () => (await status()).code === 1)
-  matches(t, await status(), {
+  const refusing = await waitFor('the refusal in the status', async () => {
+    const result = await status()
+    return result.code === 1 && result
+  })
+  matches(t, refusing, {
     stdout: /no memory for new keys[^]*compact the/,
     stderr: /writes are refused by default/,
   })
@@ -91,7 +98,7 @@ await t.test('a full key index refuses new keys and nothing else', async (t) => 
 
 await t.test('a member without room for two indexes installs a snapshot in the same process', async (t) => {
   const workbench = new Workbench()
-  const group = new MemoryGroup(256 * 1024 * 1024)
+  const group = new MemoryGroup(192 * 1024 * 1024)
   t.teardown(() => workbench.close().then(() => group.close()))
   const flags = ['--snapshot-count=10', '--snapshot-catchup-entries=2', ...STEADY_LEADER]
   let isLimited = false
@@ -104,7 +111,8 @@ await t.test('a member without room for two indexes installs a snapshot in the s
   })
   workbench.own(cluster)
   const leader = await cluster.leader()
-  for (let keys = 0; keys < 14_000; keys += 100) {
+  let keys = 0
+  for (; keys < KEYS_OF_SNAPSHOT; keys += 100) {
     const success = Array.from({ length: 100 }, (_, i) => ({ request_put: { key: keyOf(keys + i) } }))
     await leader.client.call('KV/Txn', { success })
   }
@@ -118,11 +126,16 @@ await t.test('a member without room for two indexes installs a snapshot in the s
       () => 0,
     )
   }
-  await waitFor('all keys', async () => (await countAt()) === 14_000, SELDOM)
+  const putNext = (): Promise<unknown> => leader.client.call('KV/Put', { key: keyOf(keys++) })
+  const hasAll = async (): Promise<boolean> => (await countAt()) === keys
+  await waitFor('all keys', hasAll, SELDOM)
+  // Until the learner has taken an entry after its first snapshot, the leader may keep the log for it.
+  await putNext()
+  await waitFor('a key from the log', hasAll, SELDOM)
   await lagging.terminate()
-  for (let i = 14_000; i < 14_600; i++) await leader.client.call('KV/Put', { key: keyOf(i) })
+  for (let i = 0; i < MISSED_PUTS; i++) await putNext()
   isLimited = true
   lagging.launch()
-  await waitFor('the snapshot', async () => (await countAt()) === 14_600, SELDOM)
+  await waitFor('the snapshot', hasAll, SELDOM)
   t.match(lagging.log, /reopening the member to install a snapshot/)
 })
