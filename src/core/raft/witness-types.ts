@@ -22,7 +22,10 @@ export interface WitnessRecord {
   readonly index: Index
   /** Random and above 0; new with each write. */
   readonly nonce: number
-  /** The marks at the last release. Undefined in a store that needs none, and after a write of 0.12.0. */
+  /**
+   * The marks at the last release, and the holder's before its claim. Undefined in a store that needs none, and after a
+   * write of 0.12.0.
+   */
   readonly marks?: Marks | undefined
 }
 
