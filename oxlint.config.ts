@@ -37,6 +37,10 @@ const everywhere = [
     selector: "MethodDefinition[kind=/^[gs]et$/][key.type='PrivateIdentifier']",
     message: 'V8 calls its runtime for each use of a private accessor. Write a method.',
   },
+  {
+    selector: ':matches(ForStatement, ForOfStatement, WhileStatement, DoWhileStatement) [kind=/using$/]',
+    message: "In the bundle, one round's error would fail all later rounds. Move the loop's body into a function.",
+  },
   { selector: 'ObjectExpression > SpreadElement > ObjectExpression', message: 'Write the fields without a spread.' },
   {
     selector: "CallExpression[callee.name='invariant'] > TemplateLiteral",

@@ -21,6 +21,7 @@ const VIOLATIONS = {
     `t.setTimeout(1000)`,
     `t.test('slow', { timeout: 1000 })`,
     'export class Private { get #size() { return 1 } size() { return this.#size } }',
+    'for (;;) { using held = count; use(held) }',
     'use({ ...{ count } })',
     'invariant(true, `${count}`)',
   ],

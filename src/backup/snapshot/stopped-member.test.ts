@@ -41,9 +41,11 @@ for (const [first, second] of [
   t.test(`every access chooses the store with the highest index, of ${first} and ${second}`, async (t) => {
     const dataDir = await dataDirWith(t, first, second)
     for (const access of ['read', 'write'] as const) {
+      // oxlint-disable-next-line eslint-js/no-restricted-syntax -- tests are not bundled
       await using member = await openStopped(dataDir, { ...parts, access })
       t.equal(appliedIndexOf(member.current!), 9, access)
     }
+    // oxlint-disable-next-line eslint-js/no-restricted-syntax -- tests are not bundled
     await using member = await openStopped(dataDir, { ...parts, access: 'salvage' })
     t.equal(rankOf(member.current!), 9)
   })

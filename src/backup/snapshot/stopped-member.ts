@@ -117,21 +117,25 @@ export function openStopped(
   options: StoppedOptions & { readonly access: Exclude<StoppedOptions['access'], 'salvage'> },
 ): Promise<StoppedMember>
 export async function openStopped(dataDir: string, options: StoppedOptions): Promise<StoppedMember<unknown>> {
-  const { clock, access, lockWaitMs = 0, signal } = options
+  const { clock, lockWaitMs = 0, signal } = options
   for (const endMs = clock.monotonicMs() + lockWaitMs; ; await sleep(clock, LOCK_RETRY_MS, signal)) {
     try {
       // Each attempt begins anew, since the member that holds the locks may still change its keyring and its stores.
-      await using attempt = new AsyncDisposableStack()
-      const files = await findFiles(dataDir, options)
-      let found: Stores<unknown> = { stores: [], current: undefined }
-      if (access === 'salvage') found = await holdLog(files, options, attempt)
-      else if (access !== 'verify') found = await holdStores(files, options, attempt)
-      const held = attempt.move()
-      return { ...files, ...found, [Symbol.asyncDispose]: () => held.disposeAsync() }
+      return await openOnce(dataDir, options)
     } catch (error) {
       if (!(error instanceof BackendLocked || error instanceof FileLocked) || clock.monotonicMs() >= endMs) throw error
     }
   }
+}
+
+async function openOnce(dataDir: string, options: StoppedOptions): Promise<StoppedMember<unknown>> {
+  await using attempt = new AsyncDisposableStack()
+  const files = await findFiles(dataDir, options)
+  let found: Stores<unknown> = { stores: [], current: undefined }
+  if (options.access === 'salvage') found = await holdLog(files, options, attempt)
+  else if (options.access !== 'verify') found = await holdStores(files, options, attempt)
+  const held = attempt.move()
+  return { ...files, ...found, [Symbol.asyncDispose]: () => held.disposeAsync() }
 }
 
 async function findFiles(dataDir: string, options: StoppedOptions): Promise<MemberFiles> {
