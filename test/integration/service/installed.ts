@@ -26,11 +26,11 @@ export function pack(workbench: Workbench): string {
 }
 
 /** Returns a project with the unpacked tarball. Its dependencies are links to ours, so that no registry is needed. */
-export function installed(workbench: Workbench): string {
+export function installed(workbench: Workbench, tarball = pack(workbench)): string {
   const project = workbench.directory()
   const target = join(project, 'node_modules/quorate')
   mkdirSync(target, { recursive: true })
-  execFileSync('tar', ['xf', pack(workbench), '--strip-components=1'], { cwd: target })
+  execFileSync('tar', ['xf', tarball, '--strip-components=1'], { cwd: target })
   for (const name of Object.keys({ ...manifest.dependencies, ...manifest.optionalDependencies })) {
     const path = join('node_modules', name)
     if (existsSync(join(target, path)) || !existsSync(join(repositoryRoot, path))) continue

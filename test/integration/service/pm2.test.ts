@@ -25,7 +25,7 @@ import { Workbench } from '../../support/workbench.ts'
 import { buildRelease, cannotBuild } from '../upgrade/build-release.ts'
 import { LAST_RELEASE } from '../upgrade/releases.ts'
 import { MARK, markedPids } from './fleet.ts'
-import { installed } from './installed.ts'
+import { installed, pack } from './installed.ts'
 
 const MEMBER = example('docs/node/service.md', '// Runs in every worker')
 const CRON = example('docs/node/service.md', 'import { randomUUID }')
@@ -81,6 +81,7 @@ export const stopCron = () => (stopping.abort(), Promise.all([writing, leading])
 const OFFLINE = { PM2_DISCRETE_MODE: 'true', PM2_DISABLE_VERSION_CHECK: 'true', PM2_NO_INTERACTION: 'true' }
 
 const skip = process.platform !== 'linux' ? 'reads /proc' : missing('pm2')
+const tarball = skip === false ? pack(new Workbench(t)) : undefined
 
 const text = (path: string): string => (existsSync(path) ? readFileSync(path, 'utf8') : '')
 
@@ -137,7 +138,7 @@ for (const [where, variables, flags] of [
 
 t.test('no run happens twice, and a reload misses none', { skip }, async (t) => {
   const workbench = new Workbench(t)
-  const cwd = installed(workbench)
+  const cwd = installed(workbench, tarball)
   symlinkSync(new URL('..', import.meta.resolve('node-cron')), join(cwd, 'node_modules/node-cron'))
   const files = {
     'package.json': '{ "type": "module" }',
@@ -207,7 +208,7 @@ t.test('no run happens twice, and a reload misses none', { skip }, async (t) => 
 
 t.test(`a reload upgrades a service from ${LAST_RELEASE}`, { skip: skip || cannotBuild(LAST_RELEASE) }, async (t) => {
   const workbench = new Workbench(t)
-  const cwd = installed(workbench)
+  const cwd = installed(workbench, tarball)
   const [used, current] = [join(cwd, 'node_modules/quorate'), join(cwd, 'current')]
   renameSync(used, current)
   cpSync(join(buildRelease(LAST_RELEASE, workbench.directory()), '../..'), used, { recursive: true })
