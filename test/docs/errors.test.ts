@@ -31,7 +31,7 @@ const OTHERS: Origins = {
   'no memory for another watcher': ['src/core', 'etcdserver: no memory for another watcher'],
   'no memory for another stream': ['src/net', 'etcdserver: no memory for another stream'],
   'no memory for a transaction': ['src/api', 'etcdserver: no memory for a transaction: '],
-  'limit "RULE" exceeded': ['src/server', 'etcdserver: limit "'],
+  'limit "RULE" exceeded': ['src/proto', 'etcdserver: limit "'],
   'depth is above': ['src/api', 'etcdserver: depth is above'],
   'grpc: received message larger than max': ['src/net', '`grpc: received message larger than max ('],
   ...verbatim('src/net', 'grpc: received message after decompression larger than max'),
@@ -69,7 +69,7 @@ t.test('every other row is an error that the source builds', async (t) => {
 })
 
 t.test('the source builds no error for clients that the page lacks', async (t) => {
-  const source = ['api', 'core', 'member', 'net', 'server', 'tools/grpc-proxy']
+  const source = ['api', 'core', 'member', 'net', 'proto', 'server', 'tools/grpc-proxy']
     .map((name) => sourceOf(`src/${name}`))
     .join('\n')
   const beginnings = [...source.matchAll(/['`]((?:etcdserver|etcdclient|quorate|grpc-proxy): [a-z][^'`$;]*)/g)].map(
