@@ -51,7 +51,7 @@ const run = (files: Record<string, string>, env = {}, command = ['test.mjs', '.t
       import { appendFileSync } from 'node:fs'
       import { runSeed } from ${urlOf('unit/base.ts')}
       import * as wait from ${urlOf('wait.ts')}
-      appendFileSync(${record}, runSeed() + ' ')
+      appendFileSync(${record}, runSeed() + ' ');
       ${body}`,
     )
   }
@@ -152,6 +152,14 @@ t.test('code also selects the quick tests that mention its path', { skip: missin
     Object.keys(files).filter((name) => seedsOf(name).length > 0),
     ['src/raft/log', 'docs/links'],
   )
+})
+
+t.test('code also selects as many of its importers as are cheap', { skip: missing('git') }, async (t) => {
+  const importers = Array.from({ length: 12 }, (_, i) => `src/lease/user-${i}`)
+  const imports = `await import('../raft/node.ts'); ${PASSES}`
+  const files = { 'src/kv/a': PASSES, ...Object.fromEntries(importers.map((name) => [name, imports])) }
+  const { seedsOf } = run(files, {}, ['test.mjs', '--changed'], 'src/raft/node.ts')
+  t.same([importers.filter((name) => seedsOf(name).length > 0).length, seedsOf('src/kv/a')], [8, []])
 })
 
 t.test('--help and wrong arguments get an explanation, and run nothing', async (t) => {
